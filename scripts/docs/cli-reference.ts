@@ -18,7 +18,7 @@ export function generatedCli(): string {
       "To configure a node, see [`serve`](#raftally-serve). `raftally COMMAND --help` also prints examples and exit " +
       "codes, and `raftally --version` prints the version.",
     "## Shared options",
-    "Each command below names the shared options that it accepts. The *client options* are all of them except `--data`.",
+    "A command accepts all of these except `--data`, unless it lists its shared options.",
     optionTable(SHARED_OPTIONS),
     ...Object.entries(SECTIONS).flatMap(([heading, commands]) => [
       `## ${heading}`,
@@ -43,7 +43,8 @@ function groupSection(command: Command): readonly string[] {
 function commandSection(command: Command): readonly string[] {
   const { name, about, aliases = [], defaults = {} } = command;
   const options = Object.values(command.options);
-  const [usage = ""] = commandHelp(command).split("\n");
+  const [firstLine = ""] = commandHelp(command).split("\n");
+  const usage = firstLine.replace("Usage: ", "").replace(" [options]", "");
   const owners = options.map(findOwner);
   const describedAt = (owner: Command | undefined) => options.filter((_, at) => owners[at] === owner);
   const flags = (owner: Command | undefined) => describedAt(owner).map(({ flag }) => `--${flag}`);
@@ -60,7 +61,7 @@ function commandSection(command: Command): readonly string[] {
   ];
   return [
     `### raftally ${name}`,
-    code(usage.replace("Usage: ", "")),
+    usage === `raftally ${name}` ? "" : code(usage),
     ...about.map(toMarkdown),
     optionTable(describedAt(command)),
     notes.join("\n"),
@@ -85,8 +86,8 @@ function listSharedOptions(flags: readonly string[]): readonly string[] {
   const client = Object.values(CLIENT_OPTIONS).map(({ flag }) => `--${flag}`);
   if (!client.every((flag) => flags.includes(flag)))
     return listItem("[Shared options](#shared-options)", flags);
-  const others = flags.filter((flag) => !client.includes(flag)).map(code);
-  return [`- ${["[Client options](#shared-options)", ...others].join(", ")}`];
+  const others = flags.filter((flag) => !client.includes(flag));
+  return listItem("Also", others);
 }
 
 function optionTable(options: readonly Option<unknown>[]): string {

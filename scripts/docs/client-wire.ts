@@ -144,6 +144,9 @@ interface Source {
   readonly reader: string;
 }
 
+/** Fewer equal fields may be a coincidence. */
+const BASE_FIELDS_MIN = 4;
+
 const HEADER = `/** Generated from src/node/schemas by \`npm run docs\`. Do not edit. */
 
 import {
@@ -165,31 +168,52 @@ export function generatedWire(): string {
   const registry = z.registry<{ id: string }>();
   for (const [id, schema] of Object.entries({ ...DECODED, ...TYPED })) registry.add(schema, { id });
   const { schemas } = z.toJSONSchema(registry, { io: "input", unrepresentable: "any", uri: (id) => id });
+  const tables = new Map<string, readonly Source[]>();
   const declarations = Object.entries(schemas).map(([name, schema]) => {
-    const { type, reader } = translateFields(schema as JsonSchema, "");
+    const fields = translateFields(schema as JsonSchema, "");
+    const { base, own } = inherit(fields, tables);
+    const { type, reader } = joinFields(own, "");
+    if (name in DECODED) tables.set(name, fields);
     const table = name in DECODED ? `export const ${name}: Readers<${name}> = ${reader};\n` : "";
     // Unlike an interface, a type alias is assignable to `Json`, which released programs may rely on for `{ ...result }`.
     if (name === "HeldAmount") return `export type ${name} = ${type};\n${table}`;
-    return `export interface ${name} ${type}\n${table}`;
+    return `export interface ${name} ${base === undefined ? "" : `extends ${base} `}${type}\n${table}`;
   });
   return [HEADER, ...declarations].join("\n");
 }
 
-function translateFields({ properties = {}, required = [] }: JsonSchema, indent: string): Source {
+/** Replaces a run of `fields` with the largest earlier type that has exactly those fields. The order of the fields stays. */
+function inherit(
+  fields: readonly Source[],
+  tables: ReadonlyMap<string, readonly Source[]>,
+): { readonly base?: string; readonly own: readonly Source[] } {
+  for (const [base, run] of [...tables].sort(([, a], [, b]) => b.length - a.length)) {
+    const start = fields.findIndex((_, at) => run.every(({ type }, i) => fields[at + i]?.type === type));
+    if (start >= 0 && run.length >= BASE_FIELDS_MIN && run.length < fields.length)
+      return { base, own: fields.toSpliced(start, run.length, { type: "", reader: `  ...${base},\n` }) };
+  }
+  return { own: fields };
+}
+
+function translateFields({ properties = {}, required = [] }: JsonSchema, indent: string): readonly Source[] {
   const inner = `${indent}  `;
-  let types = "";
-  let readers = "";
-  for (const [name, field] of Object.entries(properties)) {
+  return Object.entries(properties).map(([name, field]) => {
     const notNull = Array.isArray(field.type) ? { ...field, type: field.type[0] } : field.anyOf?.[0];
     const { type, reader } = translate(notNull ?? field, inner);
     // The reader `optional` drops a field that is null.
     const isRequired = required.includes(name) && notNull === undefined;
     const description = notNull ? field.description?.replace(/\bnull\b/, "absent") : field.description;
-    if (description !== undefined) types += `${inner}/** ${description} */\n`;
-    types += `${inner}readonly ${name}${isRequired ? "" : "?"}: ${type};\n`;
-    readers += `${inner}${name}: ${isRequired ? reader : `optional(${formatArgument(reader, inner)})`},\n`;
-  }
-  return { type: `{\n${types}${indent}}`, reader: `{\n${readers}${indent}}` };
+    const comment = description === undefined ? "" : `${inner}/** ${description} */\n`;
+    return {
+      type: `${comment}${inner}readonly ${name}${isRequired ? "" : "?"}: ${type};\n`,
+      reader: `${inner}${name}: ${isRequired ? reader : `optional(${formatArgument(reader, inner)})`},\n`,
+    };
+  });
+}
+
+function joinFields(fields: readonly Source[], indent: string): Source {
+  const join = (part: keyof Source): string => `{\n${fields.map((field) => field[part]).join("")}${indent}}`;
+  return { type: join("type"), reader: join("reader") };
 }
 
 /** The formatter gives an argument of several lines its own indentation. */
@@ -227,7 +251,7 @@ function translate(schema: JsonSchema, indent: string): Source {
         const value = translate(schema.additionalProperties, indent);
         return { type: `Readonly<Record<string, ${value.type}>>`, reader: `record(${value.reader})` };
       }
-      const { type, reader } = translateFields(schema, indent);
+      const { type, reader } = joinFields(translateFields(schema, indent), indent);
       return { type, reader: `object(${reader})` };
     }
     default:

@@ -203,9 +203,7 @@ export class Metrics {
       // or more if the list was truncated.
       const { counters } = await this.#service.status();
       const leftOut = more ? Math.max(1, counters - rows.length) : 0;
-      lines.push(
-        `\n# HELP ${name}s_left_out The number of counters that are left out of the metric raftally_counter.`,
-      );
+      lines.push(`\n# HELP ${name}s_left_out Counters that raftally_counter leaves out.`);
       lines.push(`# TYPE ${name}s_left_out gauge`, `${name}s_left_out ${leftOut}`);
       if (more) this.#onLeftOut?.(leftOut);
       if (more) this.#onLeftOut = undefined;

@@ -20,9 +20,8 @@ const SAME_KEY = "Retry with the same idempotency key or sequence number.";
 export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   INVALID_JSON: explain(
     "The body is not valid JSON in UTF-8, is nested too deeply, or contains a field twice.",
-    `Correct the mistake in \`detail\`. On Windows, escape the double quotes for \`curl.exe\`. Use \`-d '{\\"by\\":5}'\` in Windows ` +
-      'PowerShell and in PowerShell before 7.3, and `-d "{\\"by\\":5}"` in cmd.exe. PowerShell 7.3 and later need no backslashes: ' +
-      `\`-d '{"by":5}'\`.`,
+    `Correct the mistake in \`detail\`. For \`curl.exe\`, use \`-d '{\\"by\\":5}'\` in Windows PowerShell and in PowerShell before ` +
+      '7.3, and `-d "{\\"by\\":5}"` in cmd.exe. Later versions of PowerShell need no backslashes.',
     'the field "by" is given twice',
   ),
   INVALID_BODY: explain(
@@ -42,13 +41,13 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     'unknown query parameter "limt"; known: prefix, limit',
   ),
   INVALID_HEADER: explain(
-    "A header that affects the request is invalid, or the route does not support that header.",
+    "A header is invalid, or the route does not support it.",
     "Correct or remove the header that `detail` names.",
     "specify either Idempotency-Key or Raftally-Session, not both",
   ),
   MALFORMED_REQUEST: explain(
     "The request is not valid HTTP/1.1, or the node did not receive all of it in time.",
-    "Check the client and any proxy for another protocol, a URL that lacks percent-encoding, or a broken connection.",
+    "Check the client and proxies for another protocol, missing percent-encoding, or a broken connection.",
     "the request target must be percent-encoded ASCII",
   ),
   INVALID_BATCH: explain(
@@ -79,7 +78,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "GET is not allowed for /v1/counters/visits/increment; allowed: POST",
   ),
   QUERY_TOO_LARGE: explain(
-    "The query scans so many counters that it takes too long.",
+    "The scan takes too long.",
     "Use a narrower prefix or glob pattern, list the counters in key order, or raise `--scan-timeout` on the nodes.",
     "The query could not read everything that matches within the time limit. Raise --scan-timeout, or use a narrower prefix.",
   ),
@@ -98,12 +97,12 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   NOT_ALLOWED: explain(
     "The token has the required permission only for the keys in `prefixes`, if any. The error does not reveal whether the " +
       "counter exists.",
-    "Use only keys with those prefixes, or ask an operator for a token that has the permission.",
+    "Use those prefixes, or ask an operator for another token.",
     'the token shop may only count in keys that begin with "stock:"',
   ),
   PREFIX_IN_USE: explain(
     "The Redis databases 1 to 15 are stored under the prefix `__db:`, and existing counters have that prefix.",
-    "Rename or delete those counters, and then repeat the request to enable the databases.",
+    "Rename or delete those counters, and repeat the request.",
     "databases need the prefix __db:, which the counter __db:1:visits uses",
   ),
   TOKEN_EXISTS: explain(
@@ -112,7 +111,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "a token named shop already exists; revoke it first, or choose another name",
   ),
   TOKEN_NOT_FOUND: explain(
-    "No token has this name. The token may already have been revoked.",
+    "No token has this name. It may have been revoked.",
     "List the tokens with `GET /v1/tokens`.",
     "there is no token named shop",
   ),
@@ -149,7 +148,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "There is no such hold: it has ended, was given back, or was never made.",
   ),
   WRONG_TYPE: explain(
-    "A Redis client has stored a string or a hash under this key. Such a key is not a counter.",
+    "The key holds a Redis string or hash instead of a counter.",
     "Use another key, or delete this one.",
     "The key holds a Redis hash, which is not a counter.",
   ),
@@ -172,7 +171,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "`at` selects a period that is closed, or whose counter has expired: more than the duration in `lateEvents` " +
       "or `expires` has passed since the period ended.",
     'To bill an event of a closed period, send it to `/v1/usage` with `"ifClosed":"current"`. If the response has ' +
-      '`"expired":true`, the event may be billed already. Choose durations that exceed the longest delay you expect.',
+      '`"expired":true`, the event may be billed already. Choose durations beyond your longest delay.',
     "The counter of the period 2026-10 has expired.",
   ),
   EVENT_CONFLICT: explain(
@@ -185,8 +184,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "The event was recorded with the amount 1234.",
   ),
   CLOCK_SKEW: explain(
-    "The node's clock differs so much from the cluster's time that the node could not determine the current " +
-      "billing period for `anchor`.",
+    "The node's clock is too far from the cluster's time to determine the current period for `anchor`.",
     "Retry on another node, and correct this node's clock. `raftally doctor` compares the clocks of the " +
       "nodes.",
     "The node's clock is too far from the cluster's time to find the period.",
@@ -244,9 +242,9 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "POLICY_NOT_FOUND: There is no policy api.",
   ),
   SETTINGS_LIMIT: explain(
-    "The cluster already has 1,000 settings, or the name or value of the new setting is too long. Each API " +
-      "token is stored as one setting.",
-    "Revoke tokens that you no longer need, or make the setting shorter, for example by using fewer prefixes.",
+    "The cluster already has 1,000 settings, or the name or value of the new setting is too long. Each API token is one " +
+      "setting.",
+    "Revoke unused tokens, or shorten the setting, for example with fewer prefixes.",
     "There are 1000 settings, the most possible.",
   ),
   COUNTER_OVERFLOW: explain(
@@ -255,8 +253,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "The counter is at 9223372036854775807; adding 1 would pass the largest 64-bit integer.",
   ),
   LIMIT_REACHED: explain(
-    "The result would be below the request's `min` or above its `max`. For example, the stock or the quota " +
-      "is used up.",
+    "The result would be below `min` or above `max`, as when a stock or a quota is used up.",
     'Handle this normal result in your application. `remaining` is what still fits, and `"onLimit":"saturate"` applies it. ' +
       "`expiresAt` is when the counter resets. `Retry-After` is absent if the amount can never fit.",
     "The counter is at 10; adding -100 would bring it to -90, below the minimum of 0.",
@@ -286,10 +283,9 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "session 12 has expired",
   ),
   DISK_FULL: explain(
-    "The free disk space of the leader, or of a majority of the voters, is below the reserve. The cluster refuses " +
-      "writes that add data, such as increments. Reads, deletes and releases of holds continue until no space is left.",
-    "Delete counters, free some space, or enlarge the disks. Writes resume as soon as there is room. Then retry " +
-      "with the same idempotency key.",
+    "The leader or a majority of the voters has less free disk space than the reserve, so writes that add data are refused. " +
+      "Reads, deletes and releases of holds continue until no space is left.",
+    "Delete counters, free some space, or enlarge the disks. Then retry with the same idempotency key.",
     "The free disk space of the leader is below the reserve, so writes that add data are refused.",
   ),
   NOT_LEADER: explain(
@@ -321,7 +317,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "no majority confirmed the read within 3 s",
   ),
   STATE_DIVERGED: explain(
-    "This node's counters differ from the majority's, so it has stopped serving. This should never happen.",
+    "This node's counters differ from the majority's, so it has stopped serving.",
     "Send the request to another node. Replace this node (see `/docs/operations`), and keep its data " +
       "directory for diagnosis.",
     "the digest at entry 2048 differs from that of n1 and n3",
@@ -343,13 +339,12 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
     "this node has no connection to n2",
   ),
   ID_USED: explain(
-    "The ID belongs to a current member or to a removed member. IDs are never reused.",
+    "The ID belongs to a current or removed member.",
     "Start the new node with a new ID and an empty data directory.",
     "n2 was a member and has been removed",
   ),
   ALREADY_CHANGING: explain(
-    "Another membership change or leadership transfer is in progress. The cluster performs only one at a " +
-      "time.",
+    "Another membership change or leadership transfer is in progress.",
     "Wait and retry. `GET /v1/cluster/members` shows the progress of the other change.",
     "Another membership change is in progress.",
   ),
@@ -361,7 +356,7 @@ export const EXPLANATIONS: Readonly<Record<ErrorCode, ErrorExplanation>> = {
   ),
   NOT_CAUGHT_UP: explain(
     "The learner has not caught up, so promoting it would slow the cluster.",
-    "Wait until the learner has no `catchUp` field in `GET /v1/cluster/members?from=leader`, and then retry.",
+    "Retry once it has no `catchUp` in `GET /v1/cluster/members?from=leader`.",
     "n4 has 800 of 1000 log entries and must catch up before it can become a voter.",
   ),
   INVALID_CHANGE: explain(

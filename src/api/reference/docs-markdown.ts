@@ -30,7 +30,7 @@ const CHAPTER_TITLES: Readonly<Record<string, string>> = {
 const OTHER_TAGS: readonly string[] = ["Forms of other services", "Pages"];
 
 const PAGE_DEFAULTS: readonly string[] = [
-  "**200** The page. Body: `text/html`.",
+  "**200** Body: `text/html`.",
   "Errors: [*general*](#error-groups).",
 ];
 
@@ -142,7 +142,10 @@ function operationParts(
     );
     const headerNote = ownHeaders.length === 0 ? "" : ` Headers: ${codeList(ownHeaders)}.`;
     const bodyNote = types.length === 0 ? "" : ` Body: ${types.join(" or ")}.`;
-    parts.push(`**${status}** ${description.split("\n\n", 1)[0]}${bodyNote}${headerNote}`);
+    // A description such as "The policy." only repeats the summary and the body's type.
+    const [summary = ""] = description.split("\n\n", 1);
+    const isObvious = status === "200" && bodyNote !== "" && summary.split(" ").length <= 5;
+    parts.push(`**${status}**${isObvious ? "" : ` ${summary}`}${bodyNote}${headerNote}`);
     for (const [type, answer] of answers) {
       const events = Object.entries(answer["x-events"] ?? {});
       parts.push(

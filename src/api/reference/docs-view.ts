@@ -100,7 +100,7 @@ export function typeText(schema: JsonSchema): string {
   }
   if (typeof schema.additionalProperties === "object")
     return `map of ${typeText(schema.additionalProperties)}`;
-  const type = schema.format === "int64" ? "int64" : (schema.type ?? "any");
+  const type = schema.format === "int64" ? "int64" : [schema.type ?? "any"].flat().join(" or ");
   return [type, ...describeLimits(schema)].join(", ").replace("integer, at least 0", "uint");
 }
 

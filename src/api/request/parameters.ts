@@ -39,9 +39,9 @@ const SESSION: Parameter = {
   schema: z.string(),
   example: "id=12, seq=3, first=3",
   description:
-    "An alternative to `Idempotency-Key` for clients with a high write rate. Example: `id=12, seq=3, first=3`. " +
-    "`id` is the session's ID from `POST /v1/sessions`, and `seq` is the sequence number of this request. " +
-    "`first` is the lowest sequence number for which the client has not received a response.",
+    "An alternative to `Idempotency-Key` for clients with a high write rate. Example: `id=12, seq=3, first=3`. `id` is the " +
+    "session's ID from `POST /v1/sessions`, and `seq` is the sequence number of this request. `first` is the lowest sequence " +
+    "number without a response.",
 };
 
 const RETRY: Parameter = {
@@ -69,8 +69,7 @@ const IF_NONE_MATCH_ANY: Parameter = {
   name: "If-None-Match",
   in: "header",
   schema: z.enum(["*"]),
-  description:
-    "Send `*` to write only if the counter does not exist. If the counter exists, the status is 412.",
+  description: "With `*`, write only if the counter does not exist. Otherwise the status is 412.",
 };
 
 const KEY_ERRORS: readonly ErrorCode[] = ["IDEMPOTENCY_KEY_REUSED", "IDEMPOTENCY_CAPACITY"];

@@ -100,7 +100,7 @@ const tokenCreate = command({
     }),
     tokenRate: optional("rate-limit", {
       placeholder: "N/TIME",
-      help: "Limit the token to N requests per TIME on each node, such as 100/10s. Overrides the node's --rate-limit.",
+      help: "Replace each node's --rate-limit for this token, such as with 100/10s.",
       read: rate,
     }),
     data: SHARED.data,

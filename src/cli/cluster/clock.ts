@@ -27,8 +27,7 @@ const clockReset = command({
   name: "clock reset",
   summary: "set the cluster time back to the nodes' clocks",
   about: [
-    "Correct the clocks of the nodes first. The cluster time goes back to the time that a majority of the voters shows. If it " +
-      "is not ahead of them, nothing changes.",
+    "Correct the nodes' clocks first. The cluster time goes back to a majority of them, if it is ahead.",
     "Expired counters and holds are removed first, so that none comes back. If the command times out " +
       "meanwhile, run it again. The others keep their expiry times, and the command lists those that now expire late.",
   ],

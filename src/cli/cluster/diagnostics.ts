@@ -79,7 +79,7 @@ const doctorCommand = command({
     "Compares the members' leaders, lag, links, clocks, versions, digests and fsync times, and changes nothing.",
     "--data also checks the directory and disk of a running or stopped node, or of a local cluster. Without --url, it checks " +
       "only those.",
-    "Each finding names the problem, the fix, and a section of the manual at /docs.",
+    "Each finding names its fix, and a section of /docs.",
   ],
   positionals: [],
   unflagged: ["url"],

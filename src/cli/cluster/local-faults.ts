@@ -6,8 +6,8 @@ export const LOCAL_GROUP: CommandGroup = {
   name: "local",
   summary: "inject faults into a local cluster",
   about: [
-    "Kill, pause, wipe or disconnect the nodes of a cluster that was started on this machine with raftally " +
-      "cluster --chaos or npm start. The counts stay exact through all of these faults.",
+    "Kill, pause, wipe or disconnect the nodes of a cluster that was started on this machine with raftally cluster --chaos or " +
+      "npm start. The counts stay exact.",
     "NODE is a node ID such as n1, or the word leader. Only the owner of the data directory can use these " +
       "commands.",
   ],
@@ -59,7 +59,7 @@ const pause = command({
 const resume = command({
   name: "local resume",
   summary: "resume a paused node",
-  about: ["Sends SIGCONT to a node that was paused with raftally local pause."],
+  about: ["Sends SIGCONT."],
   examples: [{ description: "resume n2", line: "raftally local resume n2" }],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,

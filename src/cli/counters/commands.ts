@@ -233,7 +233,7 @@ const list = command({
     order: defaulted("order", "key", {
       placeholder: "ORDER",
       fallbackLabel: "key",
-      help: "The sort order. key: by key, in byte order. value: lowest value first. -value: highest value first.",
+      help: "key: in byte order. value: lowest first. -value: highest first.",
       read: choice("key", "value", "-value"),
     }),
     limit: SHARED.limit,

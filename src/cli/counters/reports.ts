@@ -38,9 +38,8 @@ const holds = command({
   name: "holds",
   summary: "list the holds of a counter",
   about: [
-    "Prints the counter's value and the total amount held, followed by each hold with its amount and expiry.",
-    "With --json, each line is a page of up to 1,000 holds. It includes the value, revision and total held " +
-      "when that page was read.",
+    "Prints the counter's value, the total held, and each hold's amount and expiry.",
+    "With --json, each line is a page of up to 1,000 holds, with the totals when it was read.",
   ],
   positionals: ["KEY"],
   options: {

@@ -194,9 +194,7 @@ export const SHARED = {
   }),
   ifRevision: optional("if-revision", {
     placeholder: "N",
-    help:
-      "Write only if the counter's revision is N, as shown by raftally get --json. Revision 0 means that the " +
-      "counter must not exist.",
+    help: "Write only if the counter has revision N, which raftally get --json shows. 0 means that it must not exist.",
     read: wholeNumber(0, 999_999_999_999_999),
   }),
   ifExists: toggle("if-exists", "Write only if the counter exists."),

@@ -96,7 +96,7 @@ export const SERVE_OPTIONS = {
   tlsKey: optional("tls-key", {
     env: "RAFTALLY_TLS_KEY",
     placeholder: "FILE",
-    help: "A PEM file with the private key for --tls-cert. The key must not have a passphrase.",
+    help: "A PEM file with the private key for --tls-cert, without a passphrase.",
     read: path,
   }),
   tlsOnly: {
@@ -147,8 +147,8 @@ export const SERVE_OPTIONS = {
     placeholder: "MODE",
     fallbackLabel: "learner",
     help:
-      "How a new node joins. wait: wait for raftally member add. learner: join immediately as a learner, " +
-      "which does not vote. voter: join as a learner, and become a voter after catching up.",
+      "How a new node joins. wait: after raftally member add. learner: at once, without a vote. voter: as a learner that becomes " +
+      "a voter after catching up.",
     read: choice<JoinAs>("wait", "learner", "voter"),
   }),
   autoremoveAfter: optional("autoremove-after", {
@@ -227,14 +227,14 @@ export const SERVE_OPTIONS = {
     "heartbeat-interval",
     50,
     [10, 5_000],
-    "The time between the leader's heartbeats. Increase it if the latency between nodes is high.",
+    "The time between the leader's heartbeats. Increase it for distant nodes.",
   ),
   electionTimeout: durationOption(
     "election-timeout",
     300,
     [30, 60_000],
-    "A follower starts an election if it receives nothing from the leader for between one and two times " +
-      "this long. Must be at least 3 times --heartbeat-interval.",
+    "A follower starts an election if the leader is silent for one to two times this long. Must be at least 3 times " +
+      "--heartbeat-interval.",
   ),
   writeTimeout: durationOption(
     "write-timeout",
@@ -264,14 +264,14 @@ export const SERVE_OPTIONS = {
     env: "RAFTALLY_LOG_LEVEL",
     placeholder: "LEVEL",
     fallbackLabel: "info",
-    help: "The minimum log level: debug, info, warn or error.",
+    help: "debug, info, warn or error.",
     read: choice("debug", "info", "warn", "error"),
   }),
   logFormat: defaulted("log-format", "auto", {
     env: "RAFTALLY_LOG_FORMAT",
     placeholder: "FORMAT",
     fallbackLabel: "auto",
-    help: "The log format: json, text or auto. auto uses text on a terminal and JSON lines otherwise.",
+    help: "json, text, or auto for text only on a terminal.",
     read: choice("auto", "json", "text"),
   }),
 };

@@ -27,7 +27,7 @@ const change = z.object({
   to: whole.meta({
     description: "The last revision that the event covers. This revision is also the event's `id`",
   }),
-  deleted: z.boolean().describe("Whether the counter was deleted"),
+  deleted: z.boolean(),
   expired: z
     .literal(true)
     .meta({ description: "Present if the counter was deleted because it expired" })
@@ -41,9 +41,9 @@ const resync = z.object({
 });
 
 const clusterEvent = z.object({
-  seq: whole.meta({ description: "The event's sequence number, which starts at 1 when the process starts" }),
+  seq: whole.meta({ description: "Counts from 1 in each process" }),
   atMs: whole.meta({
-    description: "The Unix time in ms, according to the node's clock. Use this time only for display",
+    description: "The node's Unix time in ms, only for display",
   }),
   node: nodeId,
   kind: z.string().meta({
@@ -52,7 +52,7 @@ const clusterEvent = z.object({
   }),
   term: whole,
   peer: nodeId.meta({ description: "The other node that the event concerns, if any" }).optional(),
-  text: z.string().meta({ description: "A human-readable description of the event" }),
+  text: z.string().meta({ description: "A description for people" }),
   election: z
     .object({
       term: whole.describe("The term that the election is for. A pre-vote precedes that term"),
@@ -73,7 +73,7 @@ const percentiles = (what: string) =>
   z.object({ count: whole, p50: ms, p99: ms, max: ms }).meta({ description: `Percentiles of ${what}` });
 const statusSnapshot = z.looseObject({
   status: RESPONSE_SCHEMAS.NodeStatus,
-  atMs: whole.meta({ description: "The Unix time in ms, according to the node's clock" }),
+  atMs: whole.meta({ description: "The node's Unix time in ms" }),
   via: nodeId
     .meta({
       description: "Only with `node=*`: the node that relayed this snapshot from another member",

@@ -52,11 +52,11 @@ export const statementFields = {
     .optional(),
   events: z.array(
     z.object({
-      event: z.string().describe("The event's ID"),
+      event: z.string(),
       label: z.string().optional(),
       by: int64.describe("The amount that was counted"),
-      requested: int64.describe("Only if a limit changed the amount: the amount in the request").optional(),
-      reserved: int64.describe("Only if the event settled a hold: the amount that was held").optional(),
+      requested: int64.describe("The amount in the request, if a limit changed it").optional(),
+      reserved: int64.describe("The amount of the hold that the event settled, if any").optional(),
       at: z.iso.datetime().describe("When the event happened"),
       recordedAt: z.iso.datetime().describe("When the cluster recorded the event"),
       value: int64.describe("The counter's value right after the event, including its holds at that time"),
@@ -83,7 +83,7 @@ const result = z.object({
     )
     .optional(),
   key: z.string().describe("For `counted` and `duplicate`: the counter that has the event").optional(),
-  at: z.iso.datetime().describe("The event's timestamp").optional(),
+  at: z.iso.datetime().optional(),
   used: int64.describe("How much of the limit was used right after the event, without holds").optional(),
   held: int64.describe("How much was reserved right after the event").optional(),
   limit: int64.optional(),

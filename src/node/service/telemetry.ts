@@ -82,13 +82,11 @@ const READS = { name: "reads", help: "Reads that this node responded to, by outc
 export const COUNTS: Readonly<Record<CountName, CountMetric | undefined>> = {
   leaderChanges: {
     name: "leader_changes_seen",
-    help: "The number of leader changes that this node has seen, including re-elections of the same leader.",
+    help: "Leader changes that this node has seen, including re-elections of the same leader.",
   },
   writesFailed: {
     name: "proposals_failed",
-    help:
-      "Writes that failed on this node or have an unknown outcome. Excludes writes that were refused because " +
-      "of a limit or another condition on the counter.",
+    help: "Writes that failed on this node or have an unknown outcome, except refusals by a limit or another condition.",
   },
   /** Counts real elections only. A pre-vote that fails does not start an election. */
   elections: { name: "raft_elections", help: "Elections in which this node was a candidate." },
@@ -100,9 +98,7 @@ export const COUNTS: Readonly<Record<CountName, CountMetric | undefined>> = {
   readsRefused: { ...READS, outcome: "refused" },
   changesAcknowledged: {
     name: "changes_acknowledged",
-    help:
-      "The number of changes to counters made by the writes that this node acknowledged. Retries that got a " +
-      "stored response are not counted.",
+    help: "Changes to counters in the writes that this node acknowledged, without replayed retries.",
   },
   /**
    * Like `changesAcknowledged`, but a counter that one command changes several times counts once. The value is

@@ -275,6 +275,14 @@ describe("API tokens", () => {
     await expectRefusal(await get(bench, "/v1/tokens"), "TOKEN_REQUIRED");
   });
 
+  it("cannot be created with an expiry in the past", async () => {
+    const bench = makeBench();
+    const headers = bearer(OPERATOR);
+    const body = SHOP.replace("1h", "2020-01-31T00:00:00Z");
+    await expectRefusal(await post(bench, "/v1/tokens", { headers, body }), "EXPIRY_PASSED");
+    expect(await bodyOf(await get(bench, "/v1/tokens", headers))).toMatchObject({ tokens: [] });
+  });
+
   it("show their secret in the creation response, but neither the stored settings nor the token list contain it", async () => {
     const bench = makeBench();
     const headers = bearer(OPERATOR);

@@ -19,9 +19,8 @@ it("the rendered CLI reference has every option, variable and help text, and des
   const { html } = renderMarkdown(PAGE, { file: "docs/reference/cli.md", paths: new Map() });
   const text = html.replace(/<[^>]+>/g, "");
   for (const { name, about, options } of COMMANDS) {
-    const section = PAGE.split(/^#+ /m)
-      .find((part) => part.startsWith(`raftally ${name}\n`))
-      ?.replace("[Client options]", CLIENT_FLAGS);
+    const own = PAGE.split(/^#+ /m).find((part) => part.startsWith(`raftally ${name}\n`)) ?? "";
+    const section = own.includes("[Shared options]") ? own : own + CLIENT_FLAGS;
     for (const { flag } of Object.values(options))
       expect(section, name).toMatch(new RegExp(`\`--${flag}[ \`]`));
     const wanted = [...about, ...Object.values(options).flatMap(({ help, env = "" }) => [help, env])];

@@ -87,16 +87,16 @@ describe("the Prometheus alert rules", () => {
 describe("the manual's metrics reference", () => {
   it("lists exactly the metrics that a node exports, with their types, labels and help texts", async () => {
     const families = [...(await realFamilies()).values()].filter(({ name }) => name.startsWith("raftally_"));
-    const listed = [...METRICS.matchAll(/^\| `(raftally_\w+)` \| (\w+) \| (.*?) \| (.*) \|$/gm)];
-    expect(listed.map(([, name, type]) => `${name} ${type}`).sort()).toEqual(
+    const listed = [...METRICS.matchAll(/^\| `(raftally_\w+)(\{.*?\})?` \| (\w+) \| (.*) \|$/gm)];
+    expect(listed.map(([, name, , type]) => `${name} ${type}`).sort()).toEqual(
       families.map(({ name, type }) => `${name} ${type}`).sort(),
     );
-    for (const [, name, , labels = "", help = ""] of listed) {
+    for (const [, name, labels = "", , help = ""] of listed) {
       const family = families.find((candidate) => candidate.name === name);
       expect(help.startsWith(family?.help ?? "?"), name).toBe(true);
       const names = new Set((family?.samples ?? []).flatMap((sample) => Object.keys(sample.labels)));
       names.delete("le");
-      const described = new Set([...labels.matchAll(/`(\w+)`/g)].map(([, label]) => label));
+      const described = new Set(labels.match(/\w+/g));
       if (family?.samples.length) expect(described, name).toEqual(names);
     }
   });

@@ -70,7 +70,7 @@ class Incremented(TypedDict):
     applied: NotRequired[int]
     """Only with `\"onLimit\":\"saturate\"`, and if a `once` ID makes its hold permanent: the amount that was counted"""
     hold: NotRequired[IncrementedHold]
-    """Only for an increment with `hold` and for a resize: the current hold of the `once` or `event` ID. Absent if the ID has no hold"""
+    """Only for an increment with `hold` and for a resize: the ID's current hold, if it has one"""
     state: NotRequired[Literal["held", "recorded"]]
     """Only with `event`: the state of its ID. Absent for a confirm, release, resize or renewal"""
     duplicate: NotRequired[bool]
@@ -430,7 +430,7 @@ class BatchDoneResults(TypedDict):
     applied: NotRequired[int]
     """Only with `\"onLimit\":\"saturate\"`, and if a `once` ID makes its hold permanent: the amount that was counted"""
     hold: NotRequired[BatchDoneResultsHold]
-    """Only for an increment with `hold` and for a resize: the current hold of the `once` or `event` ID. Absent if the ID has no hold"""
+    """Only for an increment with `hold` and for a resize: the ID's current hold, if it has one"""
     state: NotRequired[Literal["held", "recorded"]]
     """Only with `event`: the state of its ID. Absent for a confirm, release, resize or renewal"""
     duplicate: NotRequired[bool]
@@ -490,7 +490,7 @@ class Page(TypedDict):
     ageMs: NotRequired[int]
     """Only for stale reads: the time since this node last heard from a leader, if it ever has"""
     hint: NotRequired[str]
-    """Only if nothing was found: a hint about a possible mistake in the query"""
+    """Only if nothing was found: a possible mistake in the query"""
 
 
 class SumCountersOptions(CallOptions):
@@ -508,13 +508,12 @@ class SumCountersOptions(CallOptions):
 
 class SumGroups(TypedDict):
     prefix: str
-    """The group's prefix, which ends with `:`. If the group is a single counter, this is the counter's key"""
+    """The group's prefix, which ends with `:`, or the key of a single counter"""
     sum: int
     """The exact sum of the group's counters"""
     held: NotRequired[int]
     """The part of the amount that is held. Absent if nothing is held"""
     counters: int
-    """The number of counters"""
     expiresAt: NotRequired[str]
     """When the counter expires. Absent if the counter has no expiry"""
 
@@ -526,12 +525,11 @@ class Sum(TypedDict):
     held: NotRequired[int]
     """The part of the amount that is held. Absent if nothing is held"""
     counters: int
-    """The number of counters"""
     skipped: NotRequired[int]
     """The number of Redis strings and hashes that were left out; absent if it is 0"""
     groups: list[SumGroups]
     more: bool
-    """True if there are more results than this response contains"""
+    """True if the response omits further results"""
     index: int
     """The log entry that this response reflects, for `minIndex`"""
     term: int
@@ -539,7 +537,7 @@ class Sum(TypedDict):
     ageMs: NotRequired[int]
     """Only for stale reads: the time since this node last heard from a leader, if it ever has"""
     hint: NotRequired[str]
-    """Only if nothing was found: a hint about a possible mistake in the query"""
+    """Only if nothing was found: a possible mistake in the query"""
 
 
 class QueryCountersOptions(CallOptions):
@@ -552,7 +550,7 @@ class QueryCountersOptions(CallOptions):
 class Selection(TypedDict):
     counters: list[CounterRow]
     more: NotRequired[bool]
-    """True if there are more results than this response contains"""
+    """True if the response omits further results"""
     index: int
     """The log entry that this response reflects, for `minIndex`"""
     term: int
@@ -560,7 +558,7 @@ class Selection(TypedDict):
     ageMs: NotRequired[int]
     """Only for stale reads: the time since this node last heard from a leader, if it ever has"""
     hint: NotRequired[str]
-    """Only if nothing was found: a hint about a possible mistake in the query"""
+    """Only if nothing was found: a possible mistake in the query"""
 
 
 class ListHoldsOptions(CallOptions):
@@ -588,7 +586,6 @@ class HoldsHolds(TypedDict):
     by: int
     """The amount that the hold added to the counter"""
     expiresAt: str
-    """When the hold expires"""
     expired: NotRequired[bool]
     """True if the hold has expired and is about to be undone; otherwise absent"""
 
@@ -642,14 +639,13 @@ class ListEventsOptions(CallOptions):
 
 class StatementEvents(TypedDict):
     event: str
-    """The event's ID"""
     label: NotRequired[str]
     by: int
     """The amount that was counted"""
     requested: NotRequired[int]
-    """Only if a limit changed the amount: the amount in the request"""
+    """The amount in the request, if a limit changed it"""
     reserved: NotRequired[int]
-    """Only if the event settled a hold: the amount that was held"""
+    """The amount of the hold that the event settled, if any"""
     at: str
     """When the event happened"""
     recordedAt: str
@@ -713,7 +709,6 @@ class HistoryPeriods(TypedDict):
     period: str
     """The period's name, which ends its counter's key"""
     start: str
-    """The start of the period"""
     value: int
     """The period's value, or 0 if the period has no counter"""
     held: NotRequired[int]
@@ -1351,7 +1346,6 @@ class UsageResult(TypedDict):
     key: NotRequired[str]
     """For `counted` and `duplicate`: the counter that has the event"""
     at: NotRequired[str]
-    """The event's timestamp"""
     used: NotRequired[int]
     """How much of the limit was used right after the event, without holds"""
     held: NotRequired[int]
@@ -1374,7 +1368,6 @@ class UsageRecorded(TypedDict):
     key: NotRequired[str]
     """For `counted` and `duplicate`: the counter that has the event"""
     at: NotRequired[str]
-    """The event's timestamp"""
     used: NotRequired[int]
     """How much of the limit was used right after the event, without holds"""
     held: NotRequired[int]
@@ -1623,7 +1616,7 @@ class Problem(TypedDict):
     status: int
     """The HTTP status"""
     detail: str
-    """A description of what went wrong with this request"""
+    """What went wrong"""
     instance: str
     """The request ID, which also appears in the node's log"""
     code: Literal["INVALID_JSON", "INVALID_BODY", "INVALID_KEY", "INVALID_QUERY", "INVALID_HEADER", "MALFORMED_REQUEST", "INVALID_BATCH", "BODY_TOO_LARGE", "UNSUPPORTED_MEDIA_TYPE", "ROUTE_NOT_FOUND", "METHOD_NOT_ALLOWED", "QUERY_TOO_LARGE", "FOREIGN_ORIGIN", "TOKEN_REQUIRED", "NOT_ALLOWED", "PREFIX_IN_USE", "TOKEN_EXISTS", "TOKEN_NOT_FOUND", "TOO_MANY_REQUESTS", "UPGRADE_PENDING", "WEBHOOK_EXISTS", "WEBHOOK_NOT_FOUND", "COUNTER_NOT_FOUND", "HOLD_NOT_FOUND", "HOLD_TOO_SMALL", "EXPIRY_PASSED", "EVENT_TOO_LATE", "EVENT_CONFLICT", "CLOCK_SKEW", "POLICY_NOT_FOUND", "POLICY_CONFLICT", "PLAN_NOT_FOUND", "PLAN_CONFLICT", "SUBJECT_ACTIVE", "GRANT_NOT_FOUND", "GRANT_CONFLICT", "POLICY_CHANGED", "GATEWAY_MISCONFIGURED", "SETTINGS_LIMIT", "WRONG_TYPE", "COUNTER_HAS_HOLDS", "COUNTER_OVERFLOW", "LIMIT_REACHED", "REVISION_MISMATCH", "IDEMPOTENCY_KEY_REUSED", "IDEMPOTENCY_CAPACITY", "SESSION_EXPIRED", "DISK_FULL", "NOT_LEADER", "NO_LEADER", "OVERLOADED", "SHUTTING_DOWN", "READ_TIMEOUT", "STATE_DIVERGED", "OUTCOME_UNKNOWN", "MEMBER_NOT_FOUND", "MEMBER_UNREACHABLE", "ID_USED", "ALREADY_CHANGING", "WOULD_LOSE_QUORUM", "NOT_CAUGHT_UP", "INVALID_CHANGE", "TRANSFER_FAILED", "INTERNAL"]
@@ -1631,7 +1624,7 @@ class Problem(TypedDict):
     outcome: Literal["not-applied", "unknown"]
     """`not-applied` means that the request had no effect and never will. `unknown` means that the write may or may not have been applied"""
     retryAfterMs: NotRequired[int]
-    """How long to wait before a retry. The `Retry-After` header gives the same delay in seconds"""
+    """How long to wait before a retry"""
     position: NotRequired[int]
     """The zero-based index of the operation that made a batch fail"""
     leader: NotRequired[Leader]

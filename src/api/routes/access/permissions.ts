@@ -12,9 +12,8 @@ export const readPermissions = route({
   tag: "Access",
   summary: "Read the caller's permissions",
   description:
-    "Returns the key prefixes for which the caller has each permission. A token also has the permissions of " +
-    "anonymous clients. The `write` permission includes `count`, `count` includes `increment`, and " +
-    "`policies` includes `customers`. `token` is absent if the caller is anonymous.",
+    "A token also has the permissions of anonymous clients. The `write` permission includes `count`, `count` includes " +
+    "`increment`, and `policies` includes `customers`.",
   help: "the permissions of your token",
   responses: {
     200: {

@@ -280,8 +280,7 @@ const backupStatus = route({
   tag: "Cluster",
   summary: "Read the record of the last backup and the due time of the next backup",
   description:
-    "The node responds from its own state, so this route works even without a majority. `last` is absent " +
-    "until a backup is recorded.",
+    "The node responds from its own state, even without a majority. `last` is absent until a backup is recorded.",
   help: false,
   responses: {
     200: {

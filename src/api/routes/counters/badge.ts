@@ -40,8 +40,8 @@ export const hitBadge = route({
   tag: "Counting",
   summary: "Count a visit and show the count as an image",
   description:
-    "Returns a badge with the counter's value, and adds 1, which counts page views without JavaScript. HEAD requests and " +
-    "browser prefetches are not counted. This is the only GET route that changes data.",
+    "The badge counts page views without JavaScript. HEAD requests and browser prefetches are not counted. This is the only " +
+    "GET route that changes data.",
   help: false,
   param: { ...KEY, parse: (call) => parseBadgeKey(pathOf(call.target)) },
   query: query({

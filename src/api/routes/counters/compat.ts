@@ -82,7 +82,7 @@ const incrementElsewhere = route({
   id: "incrementElsewhere",
   tag: TAG,
   summary: "Add `value` to the counter named `key`",
-  description: "The request does not need a `Content-Type` header. Unknown fields in the body are ignored.",
+  description: "Needs no `Content-Type`, and ignores unknown fields.",
   help: false,
   headers: WRITE_HEADERS,
   body: jsonBody(KEY_VALUE),
@@ -225,8 +225,7 @@ const countItems = route({
   tag: TAG,
   summary: "Count distinct items per tenant",
   description:
-    "Counts up to 1,000 items atomically. Each item ID is counted only once per tenant. A tenant's count is " +
-    "stored in the counter `items:{tenant}`.",
+    "Counts up to 1,000 items atomically, each ID once per tenant, in the counter `items:{tenant}`.",
   help: false,
   headers: WRITE_HEADERS,
   body: customBody(
@@ -327,8 +326,7 @@ const incrementLabels = route({
   tag: TAG,
   summary: "Add to several counters at once",
   description:
-    "Adds `increment` to each counter in `labels`, atomically. A label is the key of a counter. A label that " +
-    "is listed twice is incremented twice.",
+    "Adds `increment` atomically to each key in `labels`, and twice to a key that is listed twice.",
   help: false,
   headers: WRITE_HEADERS,
   body: jsonBody({
@@ -370,9 +368,7 @@ const queryLabels = route({
   id: "queryLabels",
   tag: TAG,
   summary: "Read several counters",
-  description:
-    "Returns the counters in the order in which the request lists them, and omits counters that do not " +
-    "exist.",
+  description: "Keeps the request's order, and omits missing counters.",
   help: false,
   query: query({
     expression: z.string("is missing").meta({

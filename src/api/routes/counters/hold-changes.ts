@@ -163,7 +163,7 @@ export const resizeHold = writeRoute({
     "Sets the held amount to `by`, and adjusts the counter by the difference, or gets `LIMIT_REACHED` beyond `min` or `max`. " +
     "The hold keeps its expiry unless you send `hold`. An expired or confirmed hold gets `HOLD_NOT_FOUND`.\n\n" +
     `${AS_CONFIRM}\n\n` +
-    "The response has the new amount in `hold.by`. It never has `by`, `at`, `state` or `duplicate`.",
+    "The response has the new amount in `hold.by`.",
   help: false,
   param: KEY,
   headers: IDEMPOTENT,

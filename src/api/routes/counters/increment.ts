@@ -119,8 +119,8 @@ export const incrementCounter = writeRoute({
   tag: "Counting",
   summary: "Increment or decrement a counter",
   description:
-    "A counter that does not exist starts at 0. The response has the value right after this increment. The body `[]`, which PHP " +
-    "sends for empty options, means `{}`.\n\n" +
+    "A new counter starts at 0. The response has the value right after this increment. The body `[]`, which PHP sends for " +
+    "empty options, means `{}`.\n\n" +
     "**Limits.** An increment that would take the value below `min` or above `max` fails with `LIMIT_REACHED`, unless it moves " +
     'the value back toward a limit that it has passed. `"by":0` succeeds even at the limit, so use `"dryRun":true` in `POST ' +
     "/v1/limit` to see whether a call would fit.\n\n" +
@@ -130,24 +130,21 @@ export const incrementCounter = writeRoute({
     "**Events.** `event` is a `once` ID that also remembers its amount, its time and its result. A repeat returns the original " +
     'result with `"duplicate":true`, and a repeat with another amount fails with `EVENT_CONFLICT`. With `hold`, the increment ' +
     "reserves the event. Without `hold`, it records the event, and replaces the event's hold by the amount in `by`; `min` and " +
-    "`max` then apply only to an amount beyond the hold. Without `by`, it fails with `EVENT_CONFLICT` unless the hold is for 1. " +
-    "With `per`, the ID is also searched in the previous period. `GET /v1/counters/{key}/events` lists the recorded events.\n\n" +
+    "`max` then apply only to an amount beyond the hold. Without `by`, it fails with `EVENT_CONFLICT` unless the hold is for " +
+    "1. With `per`, the ID is also searched in the previous period.\n\n" +
     "**Expiry (TTL).** After `expires`, the next increment starts a new counter at 0. An increment keeps an existing expiry, " +
-    'unless it has `"renew":true` and changes the counter. With `max`, this makes a rate limit, whose `LIMIT_REACHED` error has ' +
-    "`value`, `remaining` and `expiresAt`.\n\n" +
+    'unless it has `"renew":true` and changes the counter. With `max`, this makes a rate limit.\n\n' +
     "**Holds.** A hold is a temporary increment, such as a reservation. Send `hold` with a `once` or `event` ID. When the hold " +
     "expires, the cluster undoes the increment, regardless of `min` and `max`, and forgets the ID. A second hold with the same " +
     'ID changes nothing, and fails with `EVENT_CONFLICT` if the ID is recorded or holds another amount. With `"renew":true`, ' +
-    "the repeat resets the hold's expiry, and the counter's if it has `expires`. Without `hold`, it makes the hold permanent. A " +
-    "counter that expires loses its holds. If `expires` or `hold` is a timestamp in the past, the increment fails with " +
-    "`EXPIRY_PASSED`.\n\n" +
+    "the repeat resets the hold's expiry, and the counter's if it has `expires`. Without `hold`, it makes the hold permanent. " +
+    "A counter that expires loses its holds.\n\n" +
     "**Periods.** With `per`, each calendar period has its own counter, whose key the response contains: " +
-    "`visits:2026-12-24T1504` (minute), `visits:2026-12-24T15` (hour), `visits:2026-12-24` (day), `visits:2026-W52` (ISO week), " +
-    "`visits:2026-12` (month) and `visits:2026` (year). The cluster's time selects the period. When daylight saving time ends, " +
-    "the repeated hour has the suffix `b`, as in `T02b`. A duration in `expires` starts at the period's end.\n\n" +
-    "**Billing periods and late events.** With an `anchor`, keys look like `visits:2026-12@31T093000`. To count a late event in " +
-    "its own period, send its timestamp as `at`. If that period's `expires` has passed, the increment fails with " +
-    "`EVENT_TOO_LATE`.",
+    "`visits:2026-12-24T1504` (minute), `visits:2026-12-24T15` (hour), `visits:2026-12-24` (day), `visits:2026-W52` (ISO " +
+    "week), `visits:2026-12` (month) and `visits:2026` (year). The cluster's time selects the period. When daylight saving " +
+    "time ends, the repeated hour has the suffix `b`, as in `T02b`. A duration in `expires` starts at the period's end.\n\n" +
+    "**Billing periods and late events.** With an `anchor`, keys look like `visits:2026-12@31T093000`. To count a late event " +
+    "in its own period, send its timestamp as `at`.",
   help: 'add 1, or {"by":5,"min":0,"max":100,"onLimit":"saturate","once":"visitor-7"}',
   param: KEY,
   headers: IDEMPOTENT,

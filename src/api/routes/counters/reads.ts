@@ -97,10 +97,9 @@ const listCounters = route({
   tag: "Reading",
   summary: "List counters by prefix or glob pattern, sorted by key or value",
   description:
-    "By default, counters are sorted by the UTF-8 bytes of their keys. `order=value` sorts by ascending value, and `-value` by " +
-    "descending value.\n\n" +
+    "Keys are sorted by their UTF-8 bytes. `order=value` sorts by ascending value, and `-value` by descending value.\n\n" +
     "`match` is a glob pattern. `*` matches any text, `?` one character, `[a-z]` one in the range, and `[^a]` any except `a`. " +
-    "`\\` escapes the next character.\n\n" +
+    "`` escapes the next character.\n\n" +
     "`match` and a sort by value scan the whole prefix, and get `QUERY_TOO_LARGE` if that takes too long.",
   help: "?prefix=&match=&order=key|value|-value&limit=&cursor=",
   query: query({

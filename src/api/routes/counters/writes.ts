@@ -77,8 +77,7 @@ const setCounter = route({
   summary: "Set a counter, with an optional revision check",
   description:
     "For a compare-and-set, send the `ETag` of an earlier read in `If-Match`.\n\n" +
-    'A set removes the expiry, unless it has a new `expires` or `"expires":"keep"`. An expiry in the past gets ' +
-    "`EXPIRY_PASSED`.\n\n" +
+    'A set removes the expiry, unless it has a new `expires` or `"expires":"keep"`.\n\n' +
     TTL_IN_PERIOD,
   help: '{"value":5}; If-Match: "12" writes only at that revision; the same for DELETE',
   param: KEY,

@@ -71,15 +71,15 @@ export const eraseSubject = route({
   summary: "Erase a subject",
   description:
     "Removes the subject's counters, events, periods, grants, overrides, blocks, plans, notices and recent refusals in all " +
-    "policies, including deleted policies with periods. The subject then reads like one that never existed, and its name is free. " +
-    "In a policy for IP addresses, an IPv6 address selects its /64 network.\n\n" +
-    "Without `force`, the request changes nothing and fails with `SUBJECT_ACTIVE` if the subject has a plan or is scheduled to get " +
-    "one, has a live grant, has a period with a counter that is open or may be unbilled, or has a counter under `POLICY:SUBJECT:` that " +
-    "is not the policy's own. A closed period counts as billed if it closed before `invoicedTo`, and every webhook has delivered it. A period " +
-    "without `lateEvents` counts as billed if it ended by `invoicedTo`, and its last event was recorded before that. If the subject is " +
+    "policies, including deleted policies with periods. The subject then reads like one that never existed, and its name is " +
+    "free. In a policy for IP addresses, an IPv6 address selects its /64 network.\n\n" +
+    "Without `force`, the request fails with `SUBJECT_ACTIVE` if the subject has a current or scheduled plan, a live grant, a " +
+    "stored period that is open or may be unbilled, or a counter under `POLICY:SUBJECT:` that is not the policy's own. A " +
+    "closed period counts as billed if it closed before `invoicedTo`, and every webhook has delivered it. A period without " +
+    "`lateEvents` counts as billed if it ended by `invoicedTo`, and its last event was recorded before that. If the subject is " +
     "used during the erasure, the request stops with the same error.\n\n" +
-    `The request responds after about ${STEPS_MS_MAX / 1_000} s. Repeat it until \`done\` is true, and after any other error, which can ` +
-    "follow a partial erasure. The caller needs the permissions `customers` and `write` for all keys.",
+    `The request responds after about ${STEPS_MS_MAX / 1_000} s. Repeat it until \`done\` is true, and after any other error, ` +
+    "which can follow a partial erasure. The caller needs the permissions `customers` and `write` for all keys.",
   help: "?dryRun=true&force=true&invoicedTo=; repeat until done is true",
   param: SUBJECT_ALONE,
   headers: NOT_IDEMPOTENT,

@@ -33,10 +33,9 @@ export const readLimitActivity = route({
   tag: "Limiting",
   summary: "Read the call rates of policies, and the most refused subjects",
   description:
-    `Returns each policy's calls in the last minute, and the ${LISTED_MAX} subjects with the most calls over their limit in the ` +
-    `last ${SUBJECT_MINUTES} minutes. The node adds up the counts of all members that it can reach. Members keep these counts ` +
-    "only in memory. If hundreds of subjects are refused in the same minute, the counts of subjects may be too low, and " +
-    "subjects with few refusals may be missing.\n\n" +
+    `Returns each policy's calls in the last minute, and the ${LISTED_MAX} subjects with the most calls over their limit in ` +
+    `the last ${SUBJECT_MINUTES} minutes. The counts come from the memory of all reachable members. If hundreds of subjects ` +
+    "are refused in one minute, their counts may be too low or missing.\n\n" +
     "The response has only the policies and subjects whose prefix the caller's permissions cover.",
   help: "?policy=: the most refused subjects",
   query: query({

@@ -103,7 +103,7 @@ const readAsset = route({
   id: "readAsset",
   tag: "Pages",
   summary: "Get a script, style sheet or image that the dashboard uses",
-  description: "The file name contains a hash of the content, so clients can cache the file indefinitely.",
+  description: "Its name has a hash, so clients can cache it indefinitely.",
   help: false,
   param: {
     parameters: [
