@@ -52,7 +52,7 @@ const takeBackup = route({
     },
   },
   errors: ["NO_LEADER", "OVERLOADED", "SHUTTING_DOWN", "STATE_DIVERGED"],
-  curl: { options: '--fail -O -J -H "Authorization: Bearer $OPERATOR"', target: "/v1/backup" },
+  curl: { options: "--fail -O -J", target: "/v1/backup" },
   noHead: true,
   skipsConfirmation: true,
   async handle({ call }, { service, authenticator, writeBackup, onError }) {
@@ -257,10 +257,7 @@ const recordBackup = route({
     200: { description: "The record.", content: jsonContent("LastBackup", { saved: LAST_BACKUP }) },
   },
   errors: ["SETTINGS_LIMIT"],
-  curl: {
-    options: `-X PUT -H "Authorization: Bearer $OPERATOR" --json '{"index":5120,"counters":300}'`,
-    target: "/v1/backup/last",
-  },
+  curl: { options: `-X PUT --json '{"index":5120,"counters":300}'`, target: "/v1/backup/last" },
   async handle({ call, body }, node) {
     const { clusterId } = await node.service.status();
     const last: LastBackup = { clusterId, atMs: Date.now(), ...body };

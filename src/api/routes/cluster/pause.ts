@@ -28,7 +28,7 @@ export const resume = route({
     },
   },
   errors: ["READ_TIMEOUT"],
-  curl: { options: '-X DELETE -H "Authorization: Bearer $OPERATOR"', target: "/v1/pause" },
+  curl: { options: "-X DELETE", target: "/v1/pause" },
   handle({ call }, node) {
     const operation = { kind: "setting", name: PAUSED_SETTING, value: undefined } as const;
     return changeSetting(call, operation, { done: (from) => uncached(from, "{}") }, node);
