@@ -51,10 +51,11 @@ function withGitHubAnchors(markdown: string): string {
     .replaceAll("](/docs/errors)", "](#errors)");
 }
 
-/** Keeps the test of the code blocks from running requests that never end, or that name another machine. */
+/** Keeps the test of the code blocks from running requests that never end, need a token to succeed, or name another machine. */
 function markUnrunnable(markdown: string): string {
   return markdown
     .replace(/^```sh\ncurl -N /gm, "<!-- not run: the stream does not end -->\n$&")
+    .replace(/^```sh\ncurl --fail /gm, "<!-- not run: needs the token -->\n$&")
     .replace(/^```sh\n.*"peer":"10\./gm, "<!-- not run: the nodes would connect to another machine -->\n$&");
 }
 

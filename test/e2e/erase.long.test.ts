@@ -107,13 +107,16 @@ async function readSubject(cluster: ProcessCluster, customer: Customer): Promise
 
 async function expectListed(
   cluster: ProcessCluster,
-  { subject }: Customer,
+  { subject, hasReturned }: Customer,
   isListed: boolean,
 ): Promise<void> {
   for (const url of cluster.urls)
     for (const path of listPaths(SHORT.subject)) {
       const text = JSON.stringify(await succeed(url, `GET ${path}`));
-      expect(new RegExp(`[":]${subject}[":]`).test(text), `${subject} in ${path}: ${text}`).toBe(isListed);
+      // A ranking leaves out a period whose name was taken, and says so.
+      if (hasReturned && path.startsWith("/v1/top")) expect(JSON.parse(text)).toMatchObject({ leftOut: 1 });
+      else
+        expect(new RegExp(`[":]${subject}[":]`).test(text), `${subject} in ${path}: ${text}`).toBe(isListed);
     }
 }
 
@@ -255,7 +258,7 @@ it(
     await useLimits(url, SHORT);
     await useBilling(url, SHORT, true);
     await succeed(url, "POST /v1/usage", { policy: "closing", subject: SHORT.subject, event: "again" });
-    await expectErasure(cluster, LONGER, SHORT);
+    await expectErasure(cluster, LONGER, { ...SHORT, hasReturned: true });
 
     expect(searchDisks(cluster, traces).filter(([, files]) => files.length === 0)).toEqual([]);
     await followManual(cluster);

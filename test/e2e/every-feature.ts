@@ -31,6 +31,8 @@ export interface Customer {
   readonly tag: string;
   /** The /64 network of the customer's address, without the last `::`. */
   readonly network: string;
+  /** Whether the customer was erased, and has used the same periods again. */
+  readonly hasReturned?: boolean;
 }
 
 export interface Response {
@@ -45,7 +47,7 @@ export async function send(url: string, route: string, body?: object): Promise<R
     Authorization: `Bearer ${OPERATOR}`,
     Prefer: "forward",
     ...(body && { "Content-Type": "application/json" }),
-    ...(body && !/^POST \/v1\/(usage|webhooks)$/.test(route) && { "Idempotency-Key": crypto.randomUUID() }),
+    ...(body && !/ \/v1\/(usage$|webhooks)/.test(route) && { "Idempotency-Key": crypto.randomUUID() }),
   };
   const response = await fetch(url + path, { method, headers, ...(body && { body: JSON.stringify(body) }) });
   return { status: response.status, text: await response.text() };

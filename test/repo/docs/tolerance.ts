@@ -16,6 +16,7 @@ const RULES: readonly (readonly [RegExp, string])[] = [
   [/"(index|term|ageMs|atMs|retryAfterMs|resetAfterMs|windowMs|uptimeMs|digest)":-?[0-9.]+/g, '"$1":N'],
   [/"instance":"[^"]*"/g, '"instance":"ID"'],
   [/"(expiresAt|resetAt|at|recordedAt)":"[^"]*"/g, '"$1":"T"'],
+  [/(?<=blockFor +)[0-9T:.-]+Z/g, "T"],
   [/"leader":\{[^}]*\}/g, '"leader":{}'],
   [/^ *(n[0-9]+)\s+(?:leader|follower|preCandidate|candidate|voter, leads|voter)\b(.*)$/gm, "$1 ROLE$2"],
   [/^n[0-9]+ (\((?:leader|follower)\): stopped)/gm, "nN $1"],

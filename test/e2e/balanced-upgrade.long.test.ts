@@ -1,0 +1,130 @@
+/** Upgrades a cluster of 1.1.0 behind HAProxy while it bills by the minute, and tries the rules of version 11 on the way. */
+
+import { expect, it, onTestFinished } from "vitest";
+import { Balancer } from "../../chaos/cluster/balancer.ts";
+import type { ProcessCluster } from "../../chaos/index.ts";
+import { NEWEST_VERSION } from "../../src/base/index.ts";
+import type { RaftallyClient } from "../../src/client/index.ts";
+import { requires } from "../support/capability.ts";
+import { checkOutRelease, RELEASE_1_1 } from "../support/released.ts";
+import { LONG_TIMEOUTS } from "../support/timeouts.ts";
+import { until } from "../support/until.ts";
+import { Receiver } from "../support/webhook-receiver.ts";
+import {
+  expectEqualStates,
+  makeLeader,
+  NODES,
+  operator,
+  programOf,
+  startMixed,
+  untilVersion,
+} from "./mixed-cluster.ts";
+import { createPolicies, RULES, tryRules } from "./version-11-rules.ts";
+
+const ALLOWANCE = 40;
+const CUSTOMERS = 20;
+const CALLERS = 4;
+/** A period closes at most 65 s after its last event. */
+const CLOSING = { timeout: 240_000, interval: 250 };
+
+/** Reserves and settles calls. The ledger has the settled amounts by the key of their period. */
+function startBilling(client: RaftallyClient) {
+  const ledger = new Map<string, number>();
+  let [calls, isStopped] = [0, false];
+  const halt = (): void => {
+    isStopped = true;
+  };
+  onTestFinished(halt);
+  const bill = async (): Promise<void> => {
+    const [subject, amount] = [`c${calls % CUSTOMERS}`, 1 + (calls % 7)];
+    const call = await client.reserve([{ policy: "tokens", subject, cost: 5 }], { hold: "5m" });
+    const [result] = await call.settle({ tokens: amount }, { ifClosed: "current" });
+    expect(result?.status).toMatch(/^(counted|duplicate)$/);
+    const key = String(result?.key);
+    ledger.set(key, (ledger.get(key) ?? 0) + amount);
+    calls++;
+  };
+  const finished = Promise.all(
+    Array.from({ length: CALLERS }, async () => {
+      while (!isStopped) await bill();
+    }),
+  );
+  finished.catch(halt);
+  return {
+    async advance(): Promise<void> {
+      const wanted = calls + 100;
+      await until(() => isStopped || calls > wanted, "calls are billed");
+      if (isStopped) await finished;
+    },
+    async stop() {
+      halt();
+      await finished;
+      return { ledger, calls };
+    },
+  };
+}
+
+async function balance(cluster: ProcessCluster): Promise<string> {
+  const hosts = cluster.urls.map((url) => new URL(url).host);
+  const balancer = await Balancer.start({ file: "haproxy.cfg", program: "haproxy" }, hosts);
+  onTestFinished(() => balancer.stop());
+  return balancer.url;
+}
+
+it("the totals and invoices of an application of 1.1.0 are exact through an upgrade behind a load balancer, and the new rules of the state machine wait for the last node", async (context) => {
+  requires(context, "history", "haproxy");
+  const programs = new Map(NODES.map((id) => [id, programOf(RELEASE_1_1)]));
+  const cluster = await startMixed(programs, ["--writes", "forward", ...LONG_TIMEOUTS]);
+  await untilVersion(cluster, RELEASE_1_1.clusterVersion);
+  const admin = operator(cluster);
+  const receiver = await Receiver.start();
+  receiver.secret = (await admin.webhooks.add(receiver.url)).secret;
+  await admin.policies.put("tokens", { max: ALLOWANCE, maxOverage: 1e9, per: "minute", lateEvents: "5s" });
+  await createPolicies(cluster.node("n1").url);
+  const { token } = await admin.createToken("app", { count: ["tokens:"] });
+  await admin.setAccess({});
+
+  const released = await import(`${checkOutRelease(RELEASE_1_1.commit)}/src/client/index.ts`);
+  const urls = [await balance(cluster)];
+  const billing = startBilling(new released.RaftallyClient({ urls, token, timeoutMs: 60_000 }));
+  const upgrade = async (id: string): Promise<void> => {
+    await billing.advance();
+    expect(await cluster.terminate(id)).toBe(0);
+    programs.delete(id);
+    await cluster.startNode(id);
+  };
+  const invoices = () =>
+    receiver.accepted.filter(({ data }) => data["policy"] === "tokens" && data["closed"]);
+
+  for (const id of ["n1", "n2"]) await upgrade(id);
+  // The callers reach a new node, which leads or forwards to the old one.
+  for (const leader of ["n3", "n1"]) {
+    await makeLeader(cluster, leader);
+    await billing.advance();
+    expect(await tryRules(cluster.node("n1").url, leader)).toEqual(
+      RULES.map(({ name, mixed }) => [name, mixed]),
+    );
+  }
+  await expect.poll(invoices, CLOSING).not.toEqual([]);
+  await upgrade("n3");
+  await untilVersion(cluster, NEWEST_VERSION);
+  await billing.advance();
+  expect(await tryRules(cluster.node("n3").url, "new")).toEqual(
+    RULES.map(({ name, after }) => [name, after]),
+  );
+
+  const { ledger, calls } = await billing.stop();
+  const delivered = () => new Map(invoices().map(({ data }) => [data["key"], data]));
+  await expect.poll(() => [...ledger.keys()].filter((key) => !delivered().has(key)), CLOSING).toEqual([]);
+  // A period whose only reservation was settled in the next one has an invoice of 0.
+  for (const { data } of invoices()) {
+    const used = ledger.get(String(data["key"])) ?? 0;
+    expect(data).toMatchObject({ used, held: 0, overage: Math.max(0, used - ALLOWANCE) });
+  }
+  expect(new Set(invoices().map(({ id }) => id)).size).toBe(delivered().size);
+  const total = [...ledger.values()].reduce((sum, amount) => sum + amount);
+  expect((await admin.sum({ prefix: "tokens:" })).sum).toBe(BigInt(total));
+  await context.annotate(JSON.stringify({ calls, invoices: delivered().size }));
+  await expectEqualStates(cluster);
+  expect(cluster.crashes).toEqual([]);
+});

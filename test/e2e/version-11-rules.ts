@@ -1,0 +1,133 @@
+/** The rules that release 2.0.0 adds, and the result of each before and after the cluster has version 11. */
+
+import { send, succeed } from "./every-feature.ts";
+
+const DAY_MS = 86_400_000;
+const inDays = (days: number): Date => new Date(Date.now() + days * DAY_MS);
+
+type Request = readonly [route: string, body?: object];
+
+interface Rule {
+  readonly name: string;
+  /** All but the last request must succeed. */
+  readonly requests: (subject: string) => readonly Request[];
+  /** The last request's error code, or `ok`. */
+  readonly mixed: string;
+  readonly after: string;
+}
+
+const usage = (subject: string, more: object): Request => [
+  "POST /v1/usage",
+  { policy: "quota", subject, event: "e", ...more },
+];
+const hold = (subject: string, by: number): Request => [
+  `POST /v1/counters/${subject}/increment`,
+  { by, event: "e", hold: "1h" },
+];
+const assign = (subject: string, body: object): Request => [`PATCH /v1/subjects/${subject}`, body];
+const periodKey = (subject: string): string => `quota:${subject}:${new Date().getUTCFullYear()}`;
+
+function rule(name: string, mixed: string, after: string, requests: Rule["requests"]): Rule {
+  return { name, mixed, after, requests };
+}
+
+export const RULES: readonly Rule[] = [
+  rule("a late event", "EVENT_TOO_LATE", "EVENT_TOO_LATE", (s) => [usage(s, { at: inDays(-800) })]),
+  rule("a null amount", "INVALID_BODY", "INVALID_BODY", (s) => [usage(s, { by: null })]),
+  rule("a refund without a time", "INVALID_BODY", "INVALID_BODY", (s) => [usage(s, { by: -1 })]),
+  rule("a settlement without an amount", "ok", "EVENT_CONFLICT", (s) => [
+    ["POST /v1/limit", { policy: "quota", subject: s, cost: 40, event: "e", hold: "1h" }],
+    usage(s, {}),
+  ]),
+  rule("a refund beyond the usage", "ok", "EVENT_CONFLICT", (s) => [usage(s, { by: -1, at: inDays(0) })]),
+  rule("an event of next week", "ok", "EVENT_CONFLICT", (s) => [usage(s, { at: inDays(7) })]),
+  rule("a deleted period", "ok", "POLICY_CONFLICT", (s) => [
+    usage(s, {}),
+    [`DELETE /v1/counters/${periodKey(s)}`],
+  ]),
+  rule("a raised expiry", "ok", "ok", (s) => [
+    [`PUT /v1/policies/${s}`, { max: 9, per: "day", expires: "9d" }],
+    ["POST /v1/usage", { policy: s, subject: s, event: "e" }],
+    [`PATCH /v1/policies/${s}`, { expires: "90d" }],
+  ]),
+  rule("a trial with an anchor", "ok", "ok", (s) => [
+    usage(s, {}),
+    assign(s, { plan: "pro", anchor: inDays(0), next: { plan: null, from: inDays(30), anchor: inDays(30) } }),
+    usage(s, { event: "f" }),
+  ]),
+  rule("a repeated plan", "ok", "PLAN_CONFLICT", (s) => [
+    assign(s, { plan: "pro", next: { plan: null, from: inDays(9) } }),
+    assign(s, { plan: "pro" }),
+  ]),
+  rule("a lowered limit", "ok", "ok", (s) => [
+    usage(s, { by: 60 }),
+    [`PUT /v1/policies/quota/subjects/${s}`, { max: 50 }],
+    usage(s, { event: "f" }),
+  ]),
+  rule("a returning customer", "ok", "ok", (s) => [
+    usage(s, {}),
+    [`DELETE /v1/subjects/${s}?force=true`],
+    usage(s, {}),
+  ]),
+  rule("a dated grant", "UPGRADE_PENDING", "ok", (s) => [
+    [`PUT /v1/policies/quota/subjects/${s}/grants/g`, { amount: 5, asOf: inDays(-1) }],
+  ]),
+  rule("a hold with another amount", "ok", "EVENT_CONFLICT", (s) => [hold(s, 2), hold(s, 3)]),
+  rule("a set over holds", "ok", "COUNTER_HAS_HOLDS", (s) => [
+    hold(s, 2),
+    [`PUT /v1/counters/${s}`, { value: 9 }],
+  ]),
+  rule("a set that includes the holds", "ok", "ok", (s) => [
+    hold(s, 2),
+    [`PUT /v1/counters/${s}`, { value: 9, withoutHolds: false }],
+  ]),
+  rule("an event that names a seat", "ok", "ok", (s) => [
+    ["POST /v1/limit", { policy: "seats", subject: s, event: "e", hold: "forever" }],
+    usage(s, { policy: "seats" }),
+  ]),
+  rule("a settled excess", "UPGRADE_PENDING", "ok", (s) => {
+    const event = { subject: s, event: "e", by: 9 };
+    const limits = [{ policy: "quota" }, { policy: "rate" }];
+    return [
+      ["POST /v1/limit", { subject: s, cost: 2, event: "e", hold: "1h", limits }],
+      [
+        "POST /v1/usage",
+        {
+          events: [
+            { ...event, policy: "quota" },
+            { ...event, policy: "rate", reserved: 2 },
+          ],
+        },
+      ],
+    ];
+  }),
+  rule("an IPv6 client of a new rate limit", "ok", "ok", (s) => [
+    [`PUT /v1/policies/${s}`, { max: 9, window: "1m" }],
+    ["POST /v1/limit", { policy: s, subject: "2001:db8:1::7" }],
+  ]),
+  rule("the blocked subjects", "ok", "ok", () => [["GET /v1/policies/rate/blocked"]]),
+  rule("concurrent webhooks", "UPGRADE_PENDING", "ok", () => [
+    ["PATCH /v1/webhooks/default", { concurrency: 8 }],
+  ]),
+  rule("a resume without a pause", "ok", "ok", () => [["DELETE /v1/pause"]]),
+];
+
+export async function createPolicies(url: string): Promise<void> {
+  await succeed(url, "PUT /v1/policies/quota", { max: 100, per: "year", lateEvents: "1d", notifyAt: [100] });
+  await succeed(url, "PUT /v1/policies/rate", { max: 100, window: "1h", algorithm: "sliding" });
+  await succeed(url, "PUT /v1/policies/seats", { max: 5, algorithm: "concurrent" });
+  await succeed(url, "PUT /v1/plans/pro", { limits: { quota: { max: 200 } } });
+}
+
+/** Returns the name and the result of each rule. Each `round` has its own subjects. */
+export async function tryRules(url: string, round: string): Promise<readonly (readonly string[])[]> {
+  const results: string[][] = [];
+  for (const [at, { name, requests }] of RULES.entries()) {
+    const all = requests(`${round}-${at}`);
+    for (const request of all.slice(0, -1)) await succeed(url, ...request);
+    const [route = "", body] = all.at(-1) ?? [];
+    const { status, text } = await send(url, route, body);
+    results.push([name, status === 200 ? "ok" : JSON.parse(text).code]);
+  }
+  return results;
+}
