@@ -155,7 +155,7 @@ describe.each([
       );
       expect(await findManualProblems((path) => fetch(`${survivor}${path}`))).toEqual([]);
       for (const [page, text] of [
-        ["/docs", "/v1/counters/"],
+        ["/docs/reference/api", "/v1/counters/"],
         ["/docs/operations", "Replace a lost disk"],
       ] as const) {
         // Read every body: Node's `fetch` throws an uncaught error if the server closes while a large one is unread.
