@@ -26,6 +26,7 @@ export class Links {
   /** Whether links to removed nodes still exist, as before their next handshake. */
   #lenient = false;
   #old: ReadonlySet<NodeId> = new Set();
+  #isUpgraded = false;
 
   constructor(options: LinksOptions) {
     this.#options = options;
@@ -50,8 +51,13 @@ export class Links {
     this.#old = new Set(nodes.map(({ id }) => id));
   }
 
+  /** All later links have the newest version. */
+  endUpgrade(): void {
+    this.#isUpgraded = true;
+  }
+
   make(node: SimNode, peer: NodeId): void {
-    const isOld = this.#old.has(node.id) || this.#old.has(peer);
+    const isOld = !this.#isUpgraded && (this.#old.has(node.id) || this.#old.has(peer));
     node.feed({ kind: "linked", peer, version: isOld ? OLDEST_PEER_VERSION : NEWEST_VERSION });
   }
 

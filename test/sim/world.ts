@@ -1,6 +1,7 @@
 /** Runs one seed: a whole cluster with its network, clients, faults and checkers. */
 
 import { FIRST_VERSION, hash52, NEWEST_VERSION, Prng } from "../../src/base/index.ts";
+import type { Effects } from "../../src/node/index.ts";
 import type { Member, SnapshotMeta } from "../../src/raft/index.ts";
 import { startAccessChanges } from "./access-changes.ts";
 import { Announcer } from "./announcer.ts";
@@ -286,6 +287,7 @@ export class World {
       this.#standing.observer,
       this.#views.observer,
       { acted: (node, effects) => this.#clients.lookFor(node, effects) },
+      { acted: (node, { trace }) => this.#noteLoneUpgrade(node, trace) },
       this.#nemesis.observer,
       this.#announcer.observer,
       this.#scripts.observer,
@@ -463,6 +465,13 @@ export class World {
           this.#links.makeAll(nodes, (nodes.length * step) / steps);
         });
     } else if (this.#stream("versions").chance(CHANCE_OF_LINKS)) this.#links.makeAll(this.#roster.nodes);
+  }
+
+  /** Every node runs the new code, so a sole member raises the version at once. No old node could join it afterwards. */
+  #noteLoneUpgrade(node: SimNode, trace: Effects["trace"]): void {
+    if (this.profile.upgradeMs === 0 || !trace.some(({ kind }) => kind === "configuration")) return;
+    const { members, version } = node.reducer.configuration;
+    if (members.length === 1 && version === NEWEST_VERSION) this.#links.endUpgrade();
   }
 
   get #forwards(): boolean {

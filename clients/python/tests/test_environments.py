@@ -51,7 +51,7 @@ def resolvers(monkeypatch: pytest.MonkeyPatch) -> Resolvers:
 
 def connect(node: Node, resolvers: Resolvers, attempt_timeout: float = 0.2) -> Client:
     urls = [node.url.replace("127.0.0.1", host) for host in resolvers]
-    return Client(urls, timeout=30, attempt_timeout=attempt_timeout)
+    return Client(urls, token=node.token, timeout=30, attempt_timeout=attempt_timeout)
 
 
 def test_a_slow_name_fails_over(
@@ -93,7 +93,7 @@ import gevent, socket, raftally
 
 resolve = socket.getaddrinfo
 socket.getaddrinfo = lambda host, *args: resolve("127.0.0.1", *args)
-client = raftally.Client(sys.argv[1].replace("127.0.0.1", "node.test"), timeout=60, attempt_timeout=30)
+client = raftally.Client(sys.argv[1].replace("127.0.0.1", "node"), timeout=60, attempt_timeout=30)
 count = lambda: [client.increment(sys.argv[2]) for _ in range(10)]
 count()
 gevent.joinall([gevent.spawn(count) for _ in range(2)], raise_error=True)

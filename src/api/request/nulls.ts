@@ -16,7 +16,12 @@ export function deleteNulls(schema: z.core.$ZodType, input: unknown): void {
       else deleteNulls(field, value);
     }
   } else if (schema instanceof z.ZodUnion) {
-    for (const option of schema.options) if (mayMatch(schema, option, input)) deleteNulls(option, input);
+    const own = schema.options.filter((option) => mayMatch(schema, option, input));
+    for (const option of own) deleteNulls(option, input);
+    // A client with one type for all variants sends the fields of the others as null.
+    for (const [name, value] of Object.entries(input))
+      if (value === null && hasField(schema.options, name) && !hasField(own, name))
+        Reflect.deleteProperty(input, name);
   } else if (schema instanceof z.ZodPipe) deleteNulls(schema.in, input);
   else if (schema instanceof z.ZodOptional || schema instanceof z.ZodNullable)
     deleteNulls(schema.unwrap(), input);
@@ -31,6 +36,10 @@ function mayMatch(union: z.ZodUnion, option: z.core.$ZodType, input: object): bo
   if (!(union instanceof z.ZodDiscriminatedUnion && option instanceof z.ZodObject)) return true;
   const { discriminator } = union.def;
   return z.safeParse(option.shape[discriminator], ownProperty(input, discriminator) ?? undefined).success;
+}
+
+function hasField(options: readonly z.core.$ZodType[], name: string): boolean {
+  return options.some((option) => option instanceof z.ZodObject && Object.hasOwn(option.shape, name));
 }
 
 function isAbsentIfNull(field: z.ZodType): boolean {

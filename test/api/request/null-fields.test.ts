@@ -94,3 +94,12 @@ it("the OpenAPI document allows null in the same fields as the request validatio
     expect(validate(nulled), `${name} ${field}`).toBe(validate(absent) && !refusesNull(name, field, nulled));
   }
 });
+
+it("an operation of a batch may have null in the fields of other operations, but in no unknown field", () => {
+  const schema = CASES.find(({ name }) => name === "BatchBody")?.schema ?? z.never();
+  const release = { op: "release", key: "a", event: "e" };
+  const parseRelease = (more: object): unknown => parse(schema, { operations: [{ ...release, ...more }] });
+  expect(parseRelease({})).toMatchObject({ operations: [release] });
+  expect(parseRelease({ by: null, min: null, value: null, ifRevision: null })).toEqual(parseRelease({}));
+  expect(parseRelease({ typo: null })).toContain("typo");
+});

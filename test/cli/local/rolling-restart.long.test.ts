@@ -143,7 +143,15 @@ describe("a rolling restart", () => {
   it("skips a removed member and a node that was started outside the local cluster, and restarts the other nodes", async () => {
     const launcher = await cluster.launch();
     const [, follower = ""] = await launcher.until(/(n\d) +follower/);
-    const removed = await run(["member", "remove", follower, "--url", cluster.urls.join(",")]);
+    const removed = await run([
+      "member",
+      "remove",
+      follower,
+      "--url",
+      cluster.urls.join(","),
+      "--secret",
+      cluster.plan().secret,
+    ]);
     expect(removed.exitCode).toBe(0);
     const [refusal] = await launcher.until(new RegExp(`^${follower} .*removed.*(?=\\n)`, "m"));
     expect(refusal).toBeMessage("restart refused", follower, /(?<=: ).*removed.*/);

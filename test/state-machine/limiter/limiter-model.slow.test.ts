@@ -19,6 +19,7 @@ import { rebillHistory } from "../generators/rebill-commands.ts";
 import { safeDefaultHistory } from "../generators/safe-default-commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { applyBoth } from "../model/apply-both.ts";
+import { storedOrder } from "../model/expiry-order.ts";
 import { withBudgets } from "../model/expiry-trace.ts";
 import { ERASURE_CASES } from "../model/naive-erasure.ts";
 import { BLOCK_CASES, LEGACY_CASES, LIMITER_CASES, RARE_BLOCK_CASES } from "../model/naive-limiter.ts";
@@ -87,6 +88,7 @@ function expectAgreement(
   const options = { bytesMax: prng.pick([100, 1e6]), seed };
   const model = new NaiveModel(limits, undefined, reached);
   let table = new WorkingSet(disk, EMPTY_TOTALS, options);
+  model.expiryOrder = (due, time) => storedOrder(table, limits.idsRemoved)(due, time);
   let flushes = flushForever(table, disk);
   const audit = new PlanAudit([...SUBJECTS, LEAVER, STAYER]);
   const drawn = makeHistory(seed, 50, upgradeAt);

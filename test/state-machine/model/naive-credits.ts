@@ -189,11 +189,15 @@ export class NaiveCredits {
       if (this.#isSharing(period)) this.#put(this.#open({ subject, period, now }));
   }
 
-  /** @param ended - the periods that have ended, but are open. */
+  /**
+   * @param ended - the periods that have ended, but are open.
+   * @param current - as in {@link changeHold}.
+   */
   put(
     { subject, id, amount, expiry, rebills, asOf = NEVER }: PutGrant,
     now: number,
     { near, ended }: Readonly<Record<"near" | "ended", readonly NaivePeriod[]>>,
+    current: bigint,
     nextSerial: () => number,
   ): Outcome | RefusalCode {
     const { note, history } = this.#world;
@@ -241,7 +245,7 @@ export class NaiveCredits {
     const bill = this.#open({ subject, period: running, now });
     note("overage paid by a new grant", bill.overage > 0n);
     this.#payOverage(bill, bill.overage, grant);
-    this.#save(withinUsage(bill), history.maxAt(subject, now));
+    this.#save(withinUsage(bill), running.until > now + 1 ? current : history.maxAt(subject, now));
     return done(grant, true);
   }
 

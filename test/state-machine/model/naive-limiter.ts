@@ -372,9 +372,14 @@ export class NaiveLimiter {
     const { notifyAt = [], notifyBelow } = policy.settings;
     const at = change.at ?? Math.min(now, period.until - 1);
     const call = { subject, period, now, at, reservedAt: at, notifyAt, notifyBelow };
-    const planned = this.plans.limit({ policy: name, subject }, now);
-    const max = policy.overrides.get(subject)?.max ?? planned?.max ?? policy.settings.max;
+    const max = this.#currentMax(name, subject);
     policy.credits.changeHold({ ...call, isBlocked: false, maxOverage: 0n }, change, max);
+  }
+
+  #currentMax(name: string, subject: string): bigint {
+    const policy = this.policies.get(name);
+    const planned = this.plans.limit({ policy: name, subject }, this.#now);
+    return policy?.overrides.get(subject)?.max ?? planned?.max ?? policy?.settings.max ?? 0n;
   }
 
   #grant(operation: PutGrant): Outcome {
@@ -390,7 +395,8 @@ export class NaiveLimiter {
     const ended = (asOf < now ? own : near).filter(
       ({ until, nominalUntil }) => until <= now && now < closingTime(policy.periods.retentions, nominalUntil),
     );
-    const result = policy.credits.put(operation, now, { near, ended }, () => ++this.#changes);
+    const current = this.#currentMax(name, subject);
+    const result = policy.credits.put(operation, now, { near, ended }, current, () => ++this.#changes);
     return typeof result === "string" ? refusal(result, 0) : result;
   }
 
