@@ -27,6 +27,8 @@ interface Period extends Span {
   used: bigint;
   events: string[];
   latestAt: number;
+  /** When its last event with an ID arrived. */
+  recordedAt?: number;
   /** When the first of its IDs expire. */
   expiresAt: number;
   hasExpired?: boolean;
@@ -124,6 +126,7 @@ export class Auditor {
     period.used += usage.cost;
     if (event === undefined) return;
     period.events.push(event);
+    period.recordedAt = time;
     this.#counted.set(event, period);
     this.#holds.delete(event);
   }
@@ -163,7 +166,9 @@ export class Auditor {
     const own = this.#periods.filter((period) => period.subject === subject);
     const counted = own.filter((period) => this.#hasCounter(period));
     const neverCloses = (period: Period): boolean => !this.#timeline.isClosed(period, Number.MAX_VALUE);
-    const isBilled = counted.every((one) => one.isInvoiced || (neverCloses(one) && one.until <= closedTo));
+    const isPassed = ({ until, recordedAt = 0 }: Period): boolean =>
+      until <= closedTo && recordedAt < closedTo;
+    const isBilled = counted.every((one) => one.isInvoiced || (neverCloses(one) && isPassed(one)));
     const state = this.#cluster.erase(subject, isForced);
     assert.equal(state, isBilled || isForced ? "done" : "refused", "6: the result of an erasure");
     if (counted.length > 0) this.#saw(`${isForced ? "forced" : "unforced"} erasure: ${state}`);

@@ -9,6 +9,7 @@ import {
   runQuery,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
+import { LIMIT_STATES, OFFSET_SUFFIX } from "../../../src/state-machine/limiter/limit-state-rows.ts";
 import { sized, slowCases } from "../../support/cases.ts";
 import { SMALL, WIDE, withRetries } from "../generators/commands.ts";
 import { erasureHistory, LEAVER, STAYER } from "../generators/erasure-history.ts";
@@ -113,8 +114,16 @@ function expectAgreement(
     ...periods.map(({ sweepAt }) => sweepAt),
     ...model.limiter.orphanedTimers.map(({ at }) => at),
   ];
-  expect(table.totals().limitStates ?? 0, `seed ${seed}`).toBe(
-    notes.size + model.limiter.plans.scheduled + timers.filter(Number.isFinite).length,
+  // The model does not know when a budget reaches the offset of a reset, which decides how long it outlasts its counter.
+  const countStale = (keys: readonly string[]): number =>
+    model.hasBudget ? keys.filter((key) => !model.counters.has(key)).length : 0;
+  const offsets = table
+    .rows(LIMIT_STATES)
+    .upTo(Number.MAX_SAFE_INTEGER, 1_000)
+    .flatMap(({ key }) => (key.endsWith(OFFSET_SUFFIX) ? key.slice(0, -OFFSET_SUFFIX.length) : []));
+  const noted = [...notes.keys()].flatMap((name) => /^offset (.*)/s.exec(name)?.[1] ?? []);
+  expect((table.totals().limitStates ?? 0) - countStale(offsets), `seed ${seed}`).toBe(
+    notes.size - countStale(noted) + model.limiter.plans.scheduled + timers.filter(Number.isFinite).length,
   );
   const counters = table
     .list("", undefined, 1_000)
