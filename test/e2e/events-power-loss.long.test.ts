@@ -19,11 +19,9 @@ it("counts each usage event once through power failures, while events are flushe
       event: `${kept.length + position}`,
       at,
     }));
-    const [deleted] = await client.usage.record(
-      events.flatMap((event) => [{ ...event, subject: "deleted" }, event]),
-    );
+    await client.usage.record(events.flatMap((event) => [{ ...event, subject: "deleted" }, event]));
     kept.push(...events);
-    if (random.chance(0.2)) await client.delete(`${deleted?.key}`);
+    if (random.chance(0.2)) await client.subjects.erase("deleted", { force: true });
   };
   let takenBack = 0;
   for (let round = 0; round < 4; round++) {
