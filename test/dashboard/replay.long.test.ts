@@ -2,6 +2,7 @@
 
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, describe, expect, it } from "vitest";
+import type { LocalCluster } from "../../chaos/index.ts";
 import { violations } from "./axe.ts";
 import { verdict } from "./browser.ts";
 import { Stage } from "./stage.ts";
@@ -16,6 +17,20 @@ const BALLOT = "preCampaign .*preVote .*campaign .*vote .*win follow commit .*cl
 async function awaitHealthy(page: Page): Promise<void> {
   await verdict(page, /3 of 3 nodes, \w+ leads term/);
   await page.locator('.topology-node[data-look="follower"]').nth(1).waitFor();
+}
+
+/** On a busy machine, an election can precede the cut, which then isolates a follower. */
+async function isolateLeader(cluster: LocalCluster, page: Page): Promise<void> {
+  const nodes = ["n1", "n2", "n3"];
+  for (;;) {
+    const old = await cluster.leader();
+    const readStatus = async () => (await fetch(`${cluster.urls[nodes.indexOf(old)]}/v1/cluster`)).json();
+    const { role, term } = await readStatus();
+    await cluster.control("PUT", "/v1/local/links", { groups: [[old], nodes.filter((id) => id !== old)] });
+    if (role === "leader" && (await readStatus()).term === term) return;
+    await cluster.heal();
+    await awaitHealthy(page);
+  }
 }
 
 /** Steps through the replay with the keyboard. @returns the kinds of its steps, and its last sentence. */
@@ -91,10 +106,8 @@ describe("the election replay", { timeout: 180_000 }, () => {
       await cluster.heal();
       const { page } = await stage.open(cluster.home, { width: 375, height: 700, reducedMotion: true });
       await awaitHealthy(page);
-      const old = await cluster.leader();
-      const groups = [[old], ["n1", "n2", "n3"].filter((id) => id !== old)];
-      if (fault === "isolated") await cluster.control("PUT", "/v1/local/links", { groups });
-      else await cluster.control("POST", `/v1/local/nodes/${old}/pause`);
+      if (fault === "isolated") await isolateLeader(cluster, page);
+      else await cluster.control("POST", `/v1/local/nodes/${await cluster.leader()}/pause`);
       await expect
         .poll(async () => (await readReplay(page)).kinds, POLL)
         .toMatch(new RegExp(`^lead ${fault} .*${BALLOT}`));

@@ -238,7 +238,7 @@ export class MemoryService implements NodeService {
     if (query.kind === "holds" || query.kind === "scanHolds") return answerHolds(this.#table, query);
     if (query.kind === "inventory")
       return this.insteadOfAnswers ?? readInventory(query, this.#table.subjectKeys());
-    if ("blocksOf" in query) return listBlocks(query, this.#table.subjectKeys());
+    if ("blocksOf" in query) return this.insteadOfAnswers ?? listBlocks(query, this.#table.subjectKeys());
     if (isStateQuery(query) && query.kind !== "list")
       return runQuery(
         this.#table,

@@ -236,7 +236,9 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
   },
   // Only a write can be given an outcome here.
   POLICY_CHANGED: (bench, sent, operation) =>
-    operation.id.startsWith("readSubject") ? undefined : decides("POLICY_CHANGED")(bench, sent, operation),
+    /^(?:readSubject|listBlocked)/.test(operation.id)
+      ? undefined
+      : decides("POLICY_CHANGED")(bench, sent, operation),
   PLAN_NOT_FOUND: (_bench, sent, { id }) =>
     id === "findSubjects" ? { ...sent, path: "/v1/subjects?plan=none" } : sent,
   PLAN_CONFLICT: decides("PLAN_CONFLICT"),
@@ -249,7 +251,16 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
   SUBJECT_ACTIVE: (_bench, sent) => ({ ...sent, path: "/v1/subjects/acme" }),
   QUERY_TOO_LARGE: ({ service }, sent, { id }) => {
     service.insteadOfAnswers = { kind: "tooMuch", detail: "it took too long" };
-    return id === "eraseSubject" ? sent : undefined;
+    if (id !== "listBlocked") return id === "eraseSubject" ? sent : undefined;
+    const settings = {
+      max: 5n,
+      algorithm: "fixed",
+      windowMs: 60_000,
+      blockMs: 60_000,
+      enforce: true,
+    } as const;
+    void service.write({ operation: { kind: "policy", name: "login", settings, mayCreate: true } });
+    return { ...sent, path: "/v1/policies/login/blocked" };
   },
   TOKEN_NOT_FOUND: (_bench, sent) => ({ ...sent, path: "/v1/tokens/none" }),
   WEBHOOK_NOT_FOUND: (_bench, sent) => ({ ...sent, path: sent.path.replace("default", "none") }),
@@ -305,6 +316,8 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
     const smallRow = { key: "k", value: 0n, revision: 1, small: "stext" } as const;
     bench.service.read = async (query, ...rest) => {
       const result = await read(query, ...rest);
+      if (query.kind === "sum" && "answer" in result)
+        return { ...result, answer: { ...result.answer, skippedNumber: "k" } };
       return query.kind === "get"
         ? ({ ...result, answer: { kind: "get", row: undefined, smallRow } } as never)
         : result;
