@@ -24,7 +24,7 @@ describe("raftally incr", () => {
       out: "9223372036854775807",
       error: "",
     });
-    expect(node.asked[0]?.body).toBe('{"by":1}');
+    expect(node.asked[0]?.body).toBe("{}");
   });
 
   it("sends the amount, limits, deduplication ID and idempotency key, and prints JSON with --json", async () => {

@@ -36,7 +36,7 @@ describe.each(["keys", "sessions"] as const)(
     it("sends amounts whose sum exceeds 64 bits as separate increments, and fails only the calls that overflow the counter", async () => {
       const client = cluster.client(0, { exactlyOnce });
       await client.set(`${p}low`, INT64_MIN);
-      await using counting = client.combining();
+      await using counting = client.combining({ onFailure: () => undefined });
       const calls = [INT64_MAX, INT64_MAX, 1, Number.MAX_SAFE_INTEGER].map((by) =>
         failure(counting.increment(`${p}low`, by)),
       );
@@ -55,7 +55,7 @@ describe.each(["keys", "sessions"] as const)(
       const client = cluster.client(0, { exactlyOnce });
       await client.set(`${p}full`, INT64_MAX);
       await client.delete(`${p}beside`);
-      await using counting = client.combining();
+      await using counting = client.combining({ onFailure: () => undefined });
       const keys = [`${p}beside`, `${p}full`, `${p}\u0007`, `${p}beside`];
       const results = await Promise.all(keys.map((key) => failure(counting.increment(key))));
       expect(results).toMatchObject([

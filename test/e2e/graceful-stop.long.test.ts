@@ -12,7 +12,7 @@ it.each(["1", "2"])(
     const { id, url } = cluster.node(await cluster.leader());
     const connection = new RawConnection(Number(new URL(url).port));
     const write = () =>
-      connection.send(`POST ${INCREMENT} HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n`).answer();
+      connection.send(`POST ${INCREMENT} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n`).answer();
     const statuses = [(await write()).status];
     const beganMs = performance.now();
     statuses.push((await write()).status);

@@ -50,7 +50,7 @@ function fieldLines(schema: JsonSchema, owner: string, described: Described): re
     // The fields of a PATCH differ from those of a PUT only in their types.
     const [twin] = [...described].find(([name, texts]) => name !== owner && texts.has(words)) ?? [];
     const text = twin && words.length >= 2 * SHORT_CHARACTERS ? `as in ${schemaLink(twin)}` : words;
-    if (words !== "") described.get(owner)?.add(identity).add(words);
+    if (words !== "" && text === words) described.get(owner)?.add(identity).add(words);
     done.add(identity);
     const values = typeof field.additionalProperties === "object" ? field.additionalProperties : undefined;
     const inner = field.items ?? values ?? field;
