@@ -171,7 +171,7 @@ describe("an import of usage", () => {
   it.each([
     ["a code page", latin1("tenant,date,units\nM\xb9ka,2030-01-05,400"), "--encoding"],
     ["a weight", "tenant,date,units\nada,2030-01-05,1.250\nbob,2030-01-05,2.375", "--decimal-mark"],
-    ["a rounded subject", "tenant,date,units\n4.00638E+12,2030-01-05,1", "4.00638E+12"],
+    ["a rounded subject", "tenant,date,units\n4.00638E+12,2030-01-05,1", "--skip-bad-rows"],
   ])("stops at %s", async (_, content, option) => {
     await expectStop(content, USAGE, option);
   });
