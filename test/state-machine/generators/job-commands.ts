@@ -26,7 +26,7 @@ export const JOB_POLICIES: readonly Operation[] = [
   putPolicy("spend", { max: 1_000_000n, unit: "day" }),
   putPolicy("calls", { max: 1_000_000n, unit: "day" }),
   putPolicy("running", { max: 30n, algorithm: "concurrent" }),
-  putPolicy("seats", { max: 3n, algorithm: "concurrent" }),
+  putPolicy("users", { max: 3n, algorithm: "concurrent" }),
   putPolicy("frame", { max: 1_000n, windowMs: 2_000 }),
   putPolicy("pace", { max: 60n, algorithm: "sliding", windowMs: 1_000 }),
   putPolicy("burst", { max: 60n, algorithm: "bucket", windowMs: 1_000 }),
@@ -102,7 +102,7 @@ export class JobDrawer {
 
   #seat(): Operation {
     const prng = this.#prng;
-    const seat = { policy: "seats", subject: "x", cost: 1n, event: prng.pick(["ada", "bob"]) };
+    const seat = { policy: "users", subject: "x", cost: 1n, event: prng.pick(["ada", "bob"]) };
     const taken = { ...check(seat), hold: { at: FOREVER } };
     return prng.pick([
       ...[taken, taken, { ...check(seat), hold: HOLD }],
