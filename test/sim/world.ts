@@ -470,7 +470,7 @@ export class World {
   /** Every node runs the new code, so a sole member raises the version at once. No old node could join it afterwards. */
   #noteLoneUpgrade(node: SimNode, trace: Effects["trace"]): void {
     if (this.profile.upgradeMs === 0 || !trace.some(({ kind }) => kind === "configuration")) return;
-    const { members, version } = node.reducer.configuration;
+    const { members = [], version } = node.reducer?.configuration ?? {};
     if (members.length === 1 && version === NEWEST_VERSION) this.#links.endUpgrade();
   }
 
