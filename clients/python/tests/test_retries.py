@@ -31,6 +31,14 @@ def test_counts_once_through_lost_responses(node: Node, name: str) -> None:
     assert ["Raftally-Retry" in request.headers for request in script.requests] == [False] * 2 + [True] * 3
 
 
+def test_an_attempt_gets_no_more_time_than_its_call(node: Node, name: str, pauses: list[float]) -> None:
+    # 500.2 + 60 - 500.2 is more than 60.
+    pauses.append(500.2)
+    script = Script(deliver)
+    Client(node.url, transport=script, timeout=60, attempt_timeout=99).increment(name)
+    assert script.requests[0].extensions["timeout"]["read"] == 60
+
+
 def test_stays_at_the_node_that_responded(node: Node, name: str) -> None:
     script = Script(refuse_connection, deliver)
     client = Client([node.url + "/down", node.url], transport=script, timeout=60, attempt_timeout=30)

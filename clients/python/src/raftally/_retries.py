@@ -150,8 +150,9 @@ class Caller:
                     break
                 if lacks_budget := was_shed and not self._budget.take():
                     break
-                timeout = min(deadline - now, call.attempt_timeout * backoff)
-                reply = yield Send(call, url, timeout, deadline - now)
+                # The rounded deadline can be later than the timeout allows.
+                remaining = min(deadline - now, call.timeout)
+                reply = yield Send(call, url, min(remaining, call.attempt_timeout * backoff), remaining)
                 result = classify(call, reply)
                 if not isinstance(result, Failure):
                     self._preferred = node
