@@ -212,6 +212,16 @@ describe("the OpenAPI document", () => {
     }
   });
 
+  it("has no empty or unclosed code span in a description", () => {
+    const broken: string[] = [];
+    JSON.stringify(DOCUMENT, (name, value) => {
+      if (name === "description" && typeof value === "string" && value.replace(/`[^`]+`/g, "").includes("`"))
+        broken.push(value);
+      return value;
+    });
+    expect(broken).toEqual([]);
+  });
+
   it("lists every error code on some route, except MALFORMED_REQUEST", () => {
     const said = new Set<string>(OPERATIONS.flatMap(({ errors }) => errors));
     const missing = Object.keys(ERRORS).filter((code) => !said.has(code));

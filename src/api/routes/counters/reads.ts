@@ -99,7 +99,7 @@ const listCounters = route({
   description:
     "Keys are sorted by their UTF-8 bytes. `order=value` sorts by ascending value, and `-value` by descending value.\n\n" +
     "`match` is a glob pattern. `*` matches any text, `?` one character, `[a-z]` one in the range, and `[^a]` any except `a`. " +
-    "`` escapes the next character.\n\n" +
+    "`\\` escapes the next character.\n\n" +
     "`match` and a sort by value scan the whole prefix, and get `QUERY_TOO_LARGE` if that takes too long.",
   help: "?prefix=&match=&order=key|value|-value&limit=&cursor=",
   query: query({
