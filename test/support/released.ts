@@ -26,6 +26,7 @@ const RELEASE_1_0_RC_1: Release = { version: "1.0.0-rc.1", commit: "863b2522", c
 const RELEASE_1_0: Release = { version: "1.0.0", commit: "a6e4d072", clusterVersion: 9 };
 export const RELEASE_1_0_1: Release = { version: "1.0.1", commit: "b2f1440d", clusterVersion: 9 };
 export const RELEASE_1_1: Release = { version: "1.1.0", commit: "11529a61", clusterVersion: 10 };
+export const RELEASE_2_0: Release = { version: "2.0.0", commit: "3ebdf1ff", clusterVersion: 11 };
 export const RELEASES: readonly Release[] = [
   RELEASE_0_1,
   RELEASE_0_2,
@@ -40,6 +41,7 @@ export const RELEASES: readonly Release[] = [
   RELEASE_1_0,
   RELEASE_1_0_1,
   RELEASE_1_1,
+  RELEASE_2_0,
 ];
 
 export const LATEST_RELEASE: Release = defined(RELEASES.at(-1), "test: there is a release");
