@@ -151,6 +151,7 @@ const readControl = route({
   method: "GET",
   path: "/v1/control",
   permission: "operate",
+  allowsAnonymous: true,
   shed: "never",
   skipsConfirmation: true,
   id: "readControl",
