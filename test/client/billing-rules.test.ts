@@ -53,14 +53,6 @@ it.each([
   expect(listed.results).toEqual([expect.objectContaining({ status: "counted" }), alone.results[0]]);
 });
 
-it("record() throws NotBilled if a node of 1.1.0 refuses a single event with status 200", async () => {
-  const cluster = await start();
-  const result = { status: "tooLate", code: "EVENT_TOO_LATE", detail: "late", expired: true };
-  cluster.intercept = async () => Response.json(result);
-  const error = await failure(cluster.client.usage.record(EVENT));
-  expect(error).toMatchObject({ name: "NotBilled", code: result.code, results: [result] });
-});
-
 it("record() throws Refused for a wrong request, and returns ignored, released and refunded events", async () => {
   const { client } = await start();
   await client.policies.put("calls", { max: 5, window: "1h" });

@@ -1,7 +1,6 @@
 /** Reservations that a job queue passes on, retries and cancels. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { SAFE_DEFAULTS_VERSION } from "../../src/base/index.ts";
 import type { RaftallyClient, Ticket } from "../../src/client/index.ts";
 import { failure } from "./kit.ts";
 import { type MemoryCluster, memoryCluster } from "./memory-cluster.ts";
@@ -188,17 +187,6 @@ describe.for(["sliding", "bucket"])("settling a %s limit", (rate) => {
     await pass(2 * MINUTE_MS);
     expect(await remaining(`tokens ${rate}`)).toEqual([100, 900]);
   });
-});
-
-it("bills the quota and then throws if the cluster's version cannot count an excess", async () => {
-  cluster = memoryCluster();
-  cluster.service.setVersion(SAFE_DEFAULTS_VERSION - 1);
-  client = cluster.client;
-  for (const name of ["tokens", "sliding"] as const) await client.policies.put(name, POLICIES[name]);
-  const call = await reserve("tokens sliding");
-  const settling = call.settle({ tokens: 900, sliding: 900 }, { timeoutMs: 1_000 });
-  expect(await failure(settling)).toMatchObject({ code: "UPGRADE_PENDING" });
-  expect(await client.policies.subject("tokens", "acme")).toMatchObject({ used: 900n });
 });
 
 it("refuses `reserved` for a quota, where it would lower the bill, and without an earlier event", async () => {

@@ -1,7 +1,6 @@
 /** Redis commands and scripts on the period of a policy. */
 
 import { expect, it, onTestFinished } from "vitest";
-import { SAFE_DEFAULTS_VERSION } from "../../src/base/index.ts";
 import { assertCounters, toRows } from "../../src/node/scripts/keys.ts";
 import { ScratchView } from "../../src/state-machine/index.ts";
 import { UsageBench } from "../api/kits/usage-kit.ts";
@@ -54,7 +53,7 @@ it("increments and reads an open period, and reports failed conditions as usual"
 
 it("lets a script change a period in the previous cluster version", async () => {
   const { api, key, send } = await start();
-  api.service.logVersion = SAFE_DEFAULTS_VERSION - 1;
+  api.service.logVersion = 10;
   expect(await send(`EVAL "return redis.call('INCR',KEYS[1])" 1 @`)).toBe(":501\r\n");
   expect(await api.counters()).toEqual({ [key]: 501 });
 });

@@ -15,9 +15,7 @@ const registration = {
 
 const webhook = z.object({
   ...registration,
-  concurrency: whole
-    .describe("The most closed periods that are posted at once. A node of 1.1.0 omits it")
-    .optional(),
+  concurrency: whole.describe("The most closed periods that are posted at once"),
   state: z
     .enum(["active", "behind", "paused"])
     .describe("`behind`: a message is being retried. `paused`: too many messages are parked"),

@@ -1,7 +1,6 @@
 /** Writes through /v1/counters and /v1/batch to the periods of a policy. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { SAFE_DEFAULTS_VERSION } from "../../../src/base/index.ts";
 import { UsageBench } from "../kits/usage-kit.ts";
 
 const KEY = "tokens:acme:2030-01";
@@ -84,7 +83,7 @@ describe.for(Object.entries(OVERWRITES))("%s", ([, request]) => {
   });
 
   it("succeeds in the previous cluster version", async () => {
-    api.service.logVersion = SAFE_DEFAULTS_VERSION - 1;
+    api.service.logVersion = 10;
     expect(await api.ok(...request)).not.toMatchObject({ changed: false });
   });
 });
@@ -103,7 +102,7 @@ describe.for(Object.entries(COUNTS))("%s", ([, request]) => {
   });
 
   it("counts in a closed period in the previous cluster version", async () => {
-    api.service.logVersion = SAFE_DEFAULTS_VERSION - 1;
+    api.service.logVersion = 10;
     await api.passTo(CLOSES);
     expect(await api.ok(...request)).not.toMatchObject({ changed: false });
   });
@@ -161,7 +160,7 @@ describe("a missing amount", () => {
 
   it("settles any hold with 1 in the previous cluster version", async () => {
     await reserve();
-    api.service.logVersion = SAFE_DEFAULTS_VERSION - 1;
+    api.service.logVersion = 10;
     expect(await api.increment(KEY, { event: "held" })).toMatchObject({ value: 501 });
   });
 

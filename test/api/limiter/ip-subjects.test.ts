@@ -1,5 +1,4 @@
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { SAFE_DEFAULTS_VERSION } from "../../../src/base/index.ts";
 import { OPERATOR } from "../kits/kit.ts";
 import { UsageBench } from "../kits/usage-kit.ts";
 
@@ -213,12 +212,5 @@ describe("a new rate limit without subjects", () => {
     const create = () => api.send("PUT", "/v1/policies/q", DEFAULT, { "Idempotency-Key": "k" });
     await create();
     expect((await create()).headers.get("idempotency-replayed")).toBe("true");
-  });
-
-  it("counts text in the previous cluster version, and afterwards", async () => {
-    api.service.setVersion(SAFE_DEFAULTS_VERSION - 1);
-    await recreate(DEFAULT);
-    api.service.setVersion(SAFE_DEFAULTS_VERSION);
-    expect(await api.put("p", DEFAULT)).toMatchObject({ subjectMode: "text", changed: false });
   });
 });

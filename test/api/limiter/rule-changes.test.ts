@@ -138,18 +138,11 @@ describe("a PUT", () => {
   const RULE = { max: 7, per: "month" };
   const CALENDAR = { zone: "Europe/Berlin", anchor: "2030-01-07" };
 
-  it.for([10, 11])(
-    "keeps a policy's calendar, closing and notices in cluster version %i",
-    async (version) => {
-      api.service.logVersion = version;
-      api.service.about = { clusterVersion: version };
-      const write = vi.spyOn(api.service, "write");
-      await api.patch("tokens", KEPT);
-      expect(codes(await api.put("tokens", RULE))).toEqual([]);
-      expect(await api.get(url("tokens"))).toMatchObject({ ...KEPT, ...RULE });
-      expect("requested" in (write.mock.lastCall?.[0].operation ?? {})).toBe(version === 11);
-    },
-  );
+  it("keeps a policy's calendar, closing and notices", async () => {
+    await api.patch("tokens", KEPT);
+    expect(codes(await api.put("tokens", RULE))).toEqual([]);
+    expect(await api.get(url("tokens"))).toMatchObject({ ...KEPT, ...RULE });
+  });
 
   it.for(Object.keys(KEPT))("removes only %s if that is null", async (name) => {
     const { [name]: _, ...rest } = await api.patch("tokens", { ...KEPT, ...RULE });

@@ -713,7 +713,7 @@ it("a webhook with a concurrency posts one message at a time after a failure, an
   await until(async () => receiver.fields("period.closed", "key").length === 70 && (await isParked(0)));
 });
 
-it("the commands webhook add and update set the concurrency, which needs cluster version 11", async () => {
+it("the commands webhook add and update set the concurrency", async () => {
   const { cluster, client, status } = await start();
   vi.stubGlobal("fetch", cluster.fetch);
   onTestFinished(() => void vi.unstubAllGlobals());
@@ -724,16 +724,5 @@ it("the commands webhook add and update set the concurrency, which needs cluster
   expect(await status()).toMatchObject({ concurrency: 8 });
   await run("webhook update default --concurrency 3");
   expect(await status()).toMatchObject({ url, concurrency: 3 });
-  cluster.service.about = { clusterVersion: 10 };
-  cluster.service.cluster.publish();
-  for (const [method, path] of [
-    ["POST", ""],
-    ["PATCH", "/default"],
-  ] as const) {
-    const headers = { authorization: `Bearer ${OPERATOR}`, "content-type": "application/json" };
-    const body = JSON.stringify({ url, concurrency: 2 });
-    const response = await cluster.fetch(`http://localhost/v1/webhooks${path}`, { method, headers, body });
-    expect(await response.json()).toMatchObject({ code: "UPGRADE_PENDING" });
-  }
   await client.webhooks.update("default", url);
 });

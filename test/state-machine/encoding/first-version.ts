@@ -4,16 +4,19 @@ import { join } from "node:path";
 import type { TestContext } from "vitest";
 import { commandVersion } from "../../../src/state-machine/index.ts";
 import { requires } from "../../support/capability.ts";
-import { checkOutRelease, RELEASE_1_1 } from "../../support/released.ts";
+import { checkOutRelease, RELEASE_1_1, RELEASE_2_0, type Release } from "../../support/released.ts";
 
-/** The versions up to 10 come from the upgrade gate of release 1.1.0, which has all of them. */
+async function loadGate({ commit }: Release): Promise<typeof commandVersion> {
+  return (await import(join(checkOutRelease(commit), "src/state-machine/index.ts"))).commandVersion;
+}
+
+/** A release's upgrade gate knows only the versions after its oldest peer's. That of release 1.1.0 has all up to 10. */
 export async function loadFirstVersion(context: TestContext): Promise<typeof commandVersion> {
   requires(context, "history");
-  const released: { commandVersion: typeof commandVersion } = await import(
-    join(checkOutRelease(RELEASE_1_1.commit), "src/state-machine/index.ts")
-  );
+  const gate1 = await loadGate(RELEASE_1_1);
+  const gate2 = await loadGate(RELEASE_2_0);
   return (command) => {
-    const declared = commandVersion(command);
-    return declared > RELEASE_1_1.clusterVersion ? declared : released.commandVersion(command);
+    if (commandVersion(command) > RELEASE_2_0.clusterVersion) return commandVersion(command);
+    return gate2(command) > RELEASE_1_1.clusterVersion ? gate2(command) : gate1(command);
   };
 }
