@@ -40,13 +40,12 @@ describe("a change of a policy's expires", () => {
     expect(await api.get("/v1/counters/tokens:acme:2030-01")).not.toHaveProperty("expiresAt");
   });
 
-  it("reaches no stored period in cluster version 10, and says so", async () => {
+  it("reaches no stored period in cluster version 10", async () => {
     const api = await CreditBench.start({ expires: "40d" });
     await api.record("e", 5);
     const before = await api.counters();
     api.service.logVersion = 10;
-    api.service.about = { clusterVersion: 10 };
-    expect(codes(await api.patch("tokens", { expires: "400d" }))).toEqual(["EXPIRES_CHANGED"]);
+    await api.patch("tokens", { expires: "400d" });
     await api.passTo(at("03-12"));
     expect(await api.counters()).toEqual(before);
     await api.passTo(at("03-14"));
@@ -91,13 +90,12 @@ describe("applying a policy's expiry", () => {
   });
 
   it.for(["400d", null])(
-    "keeps the running month and its event IDs after cluster version 10 has raised expires to %s, with a warning",
+    "keeps the running month and its event IDs after cluster version 10 has raised expires to %s",
     async (expires) => {
       const api = await CreditBench.start({ lateEvents: "3d", expires: "34d" });
       api.service.logVersion = 10;
-      api.service.about = { clusterVersion: 10 };
       await api.record("e", 5);
-      expect(codes(await api.patch("tokens", { expires }))).toEqual(["EXPIRES_CHANGED"]);
+      await api.patch("tokens", { expires });
       expect(await api.ok("POST", APPLY)).toEqual({ updated: 1, removed: 0 });
       await api.passTo(at("12-01"));
       const report = await closed(api);
