@@ -282,7 +282,7 @@ describe("raftally policy apply", () => {
     expect((await run(`policy apply ${raised}`)).out).toBe('~ override api "acme": max 500 -> 600');
   });
 
-  it("removes the calendar, closing and notices that the file lacks, which `policy set` and `policy override` keep", async () => {
+  it("keeps the calendar, closing and notices that the file omits, as `policy set` and `policy override` do, and removes those that are null", async () => {
     const [rule, calendar] = [
       { max: 5, per: "month" },
       { zone: "Asia/Tokyo", anchor: "2030-01-05" },
@@ -295,8 +295,13 @@ describe("raftally policy apply", () => {
       { max: 9, ...kept },
       { max: 7, ...calendar },
     ]);
+    expect(
+      await json(`policy apply ${file({ tokens: { ...rule, max: 9, overrides: { acme: { max: 7 } } } })}`),
+    ).toEqual([]);
     const bare = { ...rule, expires: "7d" };
-    await json(`policy apply ${file({ tokens: { ...bare, overrides: { acme: { max: 7 } } } })}`);
+    const toNulls = (fields: object) => Object.fromEntries(Object.keys(fields).map((name) => [name, null]));
+    const overrides = { acme: { max: 7, ...toNulls(calendar) } };
+    await json(`policy apply ${file({ tokens: { ...bare, ...toNulls(kept), overrides } })}`);
     expect(await json("policy get tokens")).toEqual([
       { name: "tokens", ...bare, algorithm: "fixed", enforce: true, subjectMode: "text", overrides: 1 },
       { subject: "acme", max: 7 },
