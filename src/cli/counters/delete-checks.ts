@@ -22,7 +22,8 @@ export async function refusePeriods(client: RaftallyClient, keys: readonly strin
   throw commandFailure(
     "Nothing was deleted.",
     `The selection has ${countOf(periods.length, "period")} of a policy (${[...new Set(periods)].join(", ")}), and invoices need them.`,
-    "a narrower --prefix or --match, raftally erase to remove a customer, or raftally policy reset to make a limit available again",
+    "a narrower --prefix or --match, raftally erase to remove a customer, or raftally policy reset to make a limit available again. " +
+      `To clean up after a test, run raftally policy delete ${periods[0]} first, or reset the test node (docs/how-to/testing.md)`,
   );
 }
 
