@@ -29,6 +29,8 @@ import { Violation } from "./violation.ts";
 import { START_MS } from "./wall-clock.ts";
 
 const WEBHOOK: Webhook = { id: "1", name: "sim", url: "", from: START_MS - 400 * 86_400_000, secret: "" };
+/** The receiver refuses further concurrent posts. */
+const RECEIVER_CAPACITY = 2;
 const TICK_MS = 20;
 /** The pace of 0.6.0. Runs with webhook operators have the default pace. */
 const SLOW_PACE = { idleSaveTicks: 600, pauseTicksMax: 3_600 };
@@ -166,9 +168,10 @@ export class WebhookClients {
     if (inFlight.size > Math.max(1, max))
       throw new Violation("a webhook limits its posts in flight", `${name} is one of ${inFlight.size}`);
     if (inFlight.size > 1) coverage.count("periods that a webhook posted concurrently");
+    const overload = inFlight.size > RECEIVER_CAPACITY ? { reason: "HTTP 429", status: 429 } : undefined;
     queue.after(prng.real() * TICK_MS, () => {
       if (this.#isStopped) return;
-      const failure = isAlive() ? this.#receive(message) : { reason: "closed" };
+      const failure = isAlive() ? (overload ?? this.#receive(message)) : { reason: "closed" };
       if (failure === undefined) unsettled.delete(name);
       run.isFailing = failure !== undefined || (run.isFailing && !isFailing);
       inFlight.delete(message);
