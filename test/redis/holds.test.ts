@@ -30,6 +30,42 @@ it.for([
   expect(await api.counters()).toEqual({ stock: -4 });
 });
 
+it.for([2, 1_000, 5_000])("a refused MSET of %i keys sets none of them", async (count) => {
+  const { api, send } = await start();
+  const words = [
+    "MSET",
+    ...Array.from({ length: count - 1 }, (_, at) => [`k${at}`, "1"]).flat(),
+    "stock",
+    "10",
+  ];
+  const request = [`*${words.length}`, ...words.flatMap((word) => [`$${word.length}`, word])].join("; ");
+  expect(await send(request)).toMatch(/^-COUNTER_HAS_HOLDS /);
+  expect(await api.counters()).toEqual({ stock: -4 });
+});
+
+it.for([
+  "MULTI; MSET a 1 stock 10 b text; SET c 1; EXEC",
+  `EVAL "redis.pcall('MSET','a',1,'stock','text') return redis.call('SET','c',1)" 0`,
+])("a refused MSET in %s sets none of its keys, and the next command runs", async (commands) => {
+  const { api, send } = await start();
+  await send(commands);
+  expect(await api.counters()).toEqual({ c: 1, stock: -4 });
+  expect(await send("EXISTS b")).toBe(":0\r\n");
+});
+
+it("an MSET of 2,500 keys succeeds before the cluster has version 12, in batches that older nodes decode", async () => {
+  const { api, send } = await start();
+  api.service.setVersion(11);
+  expect(await send(`MSET ${Array.from({ length: 2_500 }, (_, at) => `k${at} 1`).join(" ")}`)).toBe(
+    "+OK\r\n",
+  );
+  const revisions = [];
+  for (const key of ["k999", "k1000", "k2499"])
+    revisions.push((await api.get(`/v1/counters/${key}`))["revision"]);
+  expect(new Set(revisions).size).toBe(3);
+  expect(await api.get("/v1/sum?prefix=k")).toMatchObject({ sum: 2_500 });
+});
+
 it.for([
   "INCRBY stock 10",
   "INCRBYFLOAT stock 10",

@@ -283,7 +283,7 @@ describe("the codec of log entry payloads", () => {
     ["an add without an amount", [1, 0, [[1, [0, "a"]]]]],
     ["a saturating add without min or max", [1, 0, [[1, [5, "a", 1]]]]],
     ["an empty batch", [1, 0, [[1, [3, []]]]]],
-    ["a batch of 1,001 changes", [1, 0, [[1, [3, Array.from({ length: 1001 }, () => [2, "a"])]]]]],
+    ["a batch of 10,001 changes", [1, 0, [[1, [3, Array.from({ length: 10_001 }, () => [2, "a"])]]]]],
     ["an indexed batch without a repeated change", [1, 0, [[1, [6, [[2, "a"]], Buffer.from([0])]]]]],
     ["an indexed batch without indexes", [1, 0, [[1, [6, [[2, "a"]]]]]]],
     ["batch indexes that are not bytes", [1, 0, [[1, [6, [[2, "a"]], [0, 0]]]]]],
