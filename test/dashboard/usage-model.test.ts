@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { layOut } from "../../src/dashboard/counters/bar-layout.ts";
-import { chartRange, findCurrentKey, findQuota } from "../../src/dashboard/counters/current-period.ts";
+import { findCurrentKey, findQuota } from "../../src/dashboard/counters/current-period.ts";
 import { findSeries, historyRange, parseSelection, splitKey } from "../../src/dashboard/counters/periods.ts";
 import { fillForm, saveOverride } from "../../src/dashboard/limits/override-form.ts";
 import { type MemoryCluster, memoryCluster } from "../client/memory-cluster.ts";
@@ -69,7 +69,7 @@ describe("the lookup of a counter's quota", () => {
     const maySee = (prefix: string): boolean => prefix.startsWith("tokens:acme:");
     const quota = (await findQuota(client, "tokens:acme", maySee, {})) ?? undefined;
     expect(quota).toMatchObject({ key: "tokens:acme:2030-03-11", zone: undefined, usage: { limit: 100n } });
-    const { periods } = await client.history("tokens:acme", chartRange({ per: "day", last: "7" }, quota));
+    const { periods } = await client.history("tokens:acme", { per: "day", last: 7 });
     expect(periods.at(-1)).toMatchObject({ period: "2030-03-11", value: 7n });
   });
 

@@ -1,6 +1,11 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { z } from "zod";
-import { type NodeService, periodAt } from "../../node/service/index.ts";
+import {
+  type CalendarPeriod,
+  type NodeService,
+  type PeriodSpan,
+  periodAt,
+} from "../../node/service/index.ts";
 import { PERIOD_UNITS, type PeriodUnit, perOf, takesAnchor } from "../../state-machine/index.ts";
 import { ProblemError } from "../http/problem.ts";
 import { quote } from "../http/target.ts";
@@ -43,11 +48,16 @@ export const RANGE = {
     }),
 };
 
-interface RangeQuery extends Omit<PeriodOptions, "at"> {
+export interface RangeQuery extends Omit<PeriodOptions, "at"> {
   readonly per: PeriodUnit;
   readonly from?: string | undefined;
   readonly to?: string | undefined;
   readonly last?: number | undefined;
+}
+
+interface CalendarRange extends PeriodRange {
+  /** The names of the periods right before and after the range. */
+  readonly neighbors: readonly [before: string, after: string];
 }
 
 /**
@@ -55,11 +65,22 @@ interface RangeQuery extends Omit<PeriodOptions, "at"> {
  * @param key - the key whose periods will be read; "" for a query about many keys.
  * @throws {ProblemError} INVALID_QUERY; INVALID_KEY if the key is too long to have such periods.
  */
-export async function findRange(service: NodeService, key: string, query: RangeQuery): Promise<PeriodRange> {
-  const { zone = "UTC", last = query.from === undefined ? LAST_DEFAULT : PERIODS_MAX } = query;
+export async function findRange(
+  service: NodeService,
+  key: string,
+  query: RangeQuery,
+): Promise<CalendarRange> {
   if (query.anchor !== undefined && !takesAnchor(query.per))
     throw invalid("anchor needs per to be week, month or year");
   const per = encodePeriod(key, query);
+  const range = await listPeriods(await findSpan(service, query), (time) => periodAt(per, time));
+  return { ...range, neighbors: [periodAt(per, range.from - 1).name, periodAt(per, range.to).name] };
+}
+
+/** @throws {ProblemError} INVALID_QUERY */
+export async function findSpan(service: NodeService, query: RangeQuery): Promise<PeriodSpan> {
+  // One period beyond the maximum shows that the range is too long.
+  const { zone = "UTC", last = query.from === undefined ? LAST_DEFAULT : PERIODS_MAX + 1 } = query;
   if (query.from !== undefined && query.last !== undefined)
     throw invalid("specify either from or last, not both");
   const start = query.from === undefined ? 0 : parseTime("from", query.from, zone).from;
@@ -67,18 +88,28 @@ export async function findRange(service: NodeService, key: string, query: RangeQ
     query.to === undefined ? (await clusterTime(service)) + 1 : parseTime("to", query.to, zone).until;
   if (start >= end)
     throw invalid(`from must be before ${query.to === undefined ? "now, unless to is given" : "to"}`);
-  const newest = periodAt(per, end - 1);
+  return { start, end, last };
+}
+
+/**
+ * @param findPeriod - returns the period that contains a time.
+ * @throws {ProblemError} INVALID_QUERY if the span has too many periods.
+ */
+export async function listPeriods(
+  { start, end, last }: PeriodSpan,
+  findPeriod: (time: number) => CalendarPeriod,
+): Promise<PeriodRange> {
+  const newest = findPeriod(end - 1);
   const periods = [newest];
   let oldest = newest;
   while (oldest.from > start && periods.length < last) {
     if (periods.length % PERIODS_PER_TURN === 0) await nextTurn();
-    oldest = periodAt(per, oldest.from - 1);
+    oldest = findPeriod(oldest.from - 1);
     periods.push(oldest);
   }
-  if (query.from !== undefined && oldest.from > start)
+  if (periods.length > PERIODS_MAX)
     throw invalid(`the range has more than ${PERIODS_MAX} periods; read it in parts`);
-  const neighbors = [periodAt(per, oldest.from - 1).name, periodAt(per, newest.until).name] as const;
-  return { periods: periods.reverse(), from: oldest.from, to: newest.until, neighbors };
+  return { periods: periods.reverse(), from: oldest.from, to: newest.until };
 }
 
 /** The time by which the cluster assigns increments to periods, ms since 1970. */

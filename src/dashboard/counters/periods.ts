@@ -167,7 +167,7 @@ function fromLocal(localMs: number, zone: string | undefined): number {
   return localMs - offsetMinutes(zone, nearMs) * 60_000;
 }
 
-export function formatEnd(ms: number): string {
+function formatEnd(ms: number): string {
   return `${new Date(ms).toISOString().slice(0, -5)}Z`;
 }
 

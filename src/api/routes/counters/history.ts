@@ -1,22 +1,14 @@
 import { PAGE_MAX } from "../../../base/index.ts";
-import type { NodeService } from "../../../node/service/index.ts";
-import { keyInPeriod, type PeriodUnit, POLICY_NAME } from "../../../state-machine/index.ts";
+import { keyInPeriod, type PeriodUnit, type Policy } from "../../../state-machine/index.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { KEY } from "../../request/parameters.ts";
 import { findRange, PERIODS_MAX, RANGE } from "../../request/period-range.ts";
 import { query, wholeNumber } from "../../request/query.ts";
 import { route } from "../../route.ts";
-import {
-  ageMsOf,
-  FRESHNESS,
-  PREFIX,
-  READ_ERRORS,
-  readAsCaller,
-  readResponse,
-  readState,
-} from "../../steps/read.ts";
-import { historyText, readFields, topText } from "../../steps/response-bodies.ts";
+import { ageMsOf, FRESHNESS, PREFIX, READ_ERRORS, readAsCaller, readResponse } from "../../steps/read.ts";
+import { historyText, type PeriodRange, readFields, topText } from "../../steps/response-bodies.ts";
 import { jsonContent, POSITION } from "../content.ts";
+import { findPolicySubject, findSubjectRange } from "./subject-range.ts";
 
 const TOP_DEFAULT = 10;
 
@@ -24,20 +16,11 @@ const TOP_DEFAULT = 10;
 const RANGE_RULE = `A range can have at most ${`${PERIODS_MAX}`.replace(/\d{3}$/, ",$&")} periods.`;
 const TWO_DAYS = { from: "2026-12-23T00:00:00.000Z", to: "2026-12-25T00:00:00.000Z" };
 
-/** An empty history is wrong if the key is `POLICY:SUBJECT`, and the policy has periods of another length. */
-async function refuseOtherPeriod(service: NodeService, key: string, per: PeriodUnit): Promise<void> {
-  const [policy = "", ...rest] = key.split(":");
-  if (rest.length !== 1 || !POLICY_NAME.test(policy)) return;
-  const { answer } = await readState(
-    service,
-    { kind: "rules", subjects: [{ policy }] },
-    { consistency: "stale" },
-  );
-  const unit = answer.rules[0]?.policy?.settings.unit ?? per;
+function refuseOtherPeriod({ name, settings: { unit } }: Policy, per: PeriodUnit): never {
   const detail =
-    `The policy ${policy} has a counter for each ${unit}, not for each ${per}. For the daily totals of its events, ` +
+    `The policy ${name} has a counter for each ${unit}, not for each ${per}. For the daily totals of its events, ` +
     "use GET /v1/usage with subject and groupBy=day, or raftally usage with --group-by day.";
-  if (unit !== per) throw new ProblemError("INVALID_QUERY", detail);
+  throw new ProblemError("INVALID_QUERY", detail);
 }
 
 const readHistory = route({
@@ -48,7 +31,9 @@ const readHistory = route({
   id: "readHistory",
   tag: "Reading",
   summary: "Read a counter over a range of periods",
-  description: `Returns each period that overlaps the range, oldest first, from one consistent snapshot. ${RANGE_RULE}`,
+  description:
+    `Returns each period that overlaps the range, oldest first, from one consistent snapshot. ${RANGE_RULE}\n\n` +
+    "The key `POLICY:SUBJECT` has the subject's own periods, whatever `anchor` is. Its `zone` is by default the subject's.",
   help: "?per=day&from=&to=&last=",
   param: KEY,
   query: query({ ...RANGE, ...FRESHNESS }),
@@ -73,11 +58,20 @@ const readHistory = route({
   errors: READ_ERRORS,
   curl: { target: "/v1/counters/visits/history?per=day&last=7" },
   async handle({ call, param: key, query: given }, { service }) {
-    const range = await findRange(service, key, given);
-    const keys = range.periods.map((period) => keyInPeriod(key, period));
-    const read = await readAsCaller(call, service, { kind: "getMany", keys }, given);
+    const readRange = async (range: PeriodRange) => {
+      const keys = range.periods.map((period) => keyInPeriod(key, period));
+      return { range, read: await readAsCaller(call, service, { kind: "getMany", keys }, given) };
+    };
+    // This read also checks the caller's permission, before any response can reveal a subject's calendar.
+    const plain = await readRange(await findRange(service, key, given));
+    const owner = await findPolicySubject(service, key);
+    const hasPolicyUnit = owner?.policy.settings.unit === given.per;
+    // A program may count its own days under the prefix of a monthly policy.
+    if (owner && !hasPolicyUnit && plain.read.answer.values.every((value) => value === undefined))
+      refuseOtherPeriod(owner.policy, given.per);
+    const { range, read } =
+      owner && hasPolicyUnit ? await readRange(await findSubjectRange(call, service, owner, given)) : plain;
     const { values, held } = read.answer;
-    if (values.every((value) => value === undefined)) await refuseOtherPeriod(service, key, given.per);
     return readResponse(
       call,
       read.age,
