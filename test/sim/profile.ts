@@ -125,6 +125,8 @@ export interface Profile {
   readonly rebills: boolean;
   /** With `billers`, clients send the flags and dated grants of cluster version 11, and requests that it refuses. */
   readonly safeDefaults: boolean;
+  /** Whether billers also send sign-ups twice, and grants that have expired since their `asOf`. */
+  readonly lateWebhooks: boolean;
   /** With `billers`, clients retry jobs, check seats, and set stock that has holds. */
   readonly jobs: boolean;
   /** With `billers`, the webhook is added this late, and posts its backlog concurrently to a receiver that seldom fails. */
@@ -225,6 +227,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     billers: 0,
     rebills: false,
     safeDefaults: false,
+    lateWebhooks: false,
     jobs: false,
     webhookAfterMs: 0,
     erasures: false,
@@ -391,6 +394,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
     upgradeMs,
     rebills: seed > HUNTING_SEEDS,
     safeDefaults: seed > HUNTING_SEEDS,
+    lateWebhooks: seed > HUNTING_SEEDS && seed % 2 === 0,
     jobs: seed > HUNTING_SEEDS,
   };
 }

@@ -71,7 +71,7 @@ const add = command({
     }),
     asOf: optional("as-of", {
       placeholder: "TIMESTAMP",
-      help: "When the credit was bought. It pays the overage of the open periods since then.",
+      help: "When the credit was bought. It pays the overage of the open periods since then, up to its expiry.",
       read: text,
     }),
     ...CLIENT_OPTIONS,

@@ -23,7 +23,10 @@ export interface ScheduledChange {
 
 /** A missing field keeps its value, and null removes a field. */
 export interface SubjectPatch extends Pick<OverridePatch, "zone" | "anchor"> {
-  /** Ends the running periods at `anchor`. A plan with an anchor that has begun implies this, unless it is false. */
+  /**
+   * Ends the running periods at `anchor`. A plan with an anchor that has begun implies this, unless it is false. Without it, the
+   * current plan with an anchor less than three days after the stored one is a repeated sign-up, and keeps that anchor.
+   */
   readonly newPeriod?: boolean;
   /** Another plan cancels a scheduled change. While a change is scheduled, the current plan needs `next` or `asOf`. */
   readonly plan?: string | null;

@@ -44,6 +44,20 @@ export function limitOverages(overages: readonly Overage[], total: bigint): Over
   });
 }
 
+/** Removes up to `most` from the spans that are payable, oldest first. Returns the spans that are left. */
+export function payOverages(
+  overages: readonly Overage[],
+  most: bigint,
+  isPayable: (overage: Overage) => boolean,
+): Overage[] {
+  let rest = most;
+  return overages.flatMap((overage) => {
+    const paid = isPayable(overage) ? lesser(rest, overage.amount) : 0n;
+    rest -= paid;
+    return paid < overage.amount ? [{ ...overage, amount: overage.amount - paid }] : [];
+  });
+}
+
 export function spansTime({ first, last }: Overage, time: number): boolean {
   return first < time && time <= last;
 }

@@ -1,7 +1,10 @@
 /** Grants with `asOf`, and repeats of a grant with another expiry. */
 
 import { beforeEach, describe, expect, it } from "vitest";
+import { DAY_MS } from "../../../src/base/index.ts";
+import { LIVE_GRANTS_MAX } from "../../../src/state-machine/index.ts";
 import { ACME, CreditBench } from "../kits/credit-kit.ts";
+import type { Fields } from "../kits/limit-kit.ts";
 
 const BOUGHT = "2030-01-31T20:00:00.000Z";
 const PATH = `${ACME}/grants/pack`;
@@ -51,9 +54,45 @@ describe("a grant that arrives in February", () => {
     expect((await invoices())[0]).toEqual([450, 0]);
   });
 
-  it("counts a duration from its asOf, and is refused if that has run out", async () => {
-    const expired = { amount: 500, asOf: BOUGHT, expires: "1d" };
-    expect(await api.refusal("PUT", PATH, expired)).toBe("EXPIRY_PASSED");
+  it("pays only the overage from before its expiry if it has expired since its asOf", async () => {
+    expect(await grant({ asOf: BOUGHT, expires: "1d" })).toMatchObject({
+      state: "expired",
+      used: 400,
+      remaining: 0,
+    });
+    expect(await invoices()).toEqual([
+      [400, 0],
+      [0, 200],
+    ]);
+    expect(await grant({ asOf: BOUGHT, expires: "1d" })).toMatchObject({ used: 400, changed: false });
+  });
+
+  it("pays for a late event from before its expiry, although it arrived expired", async () => {
+    await grant({ asOf: BOUGHT, expires: "1d" });
+    await api.record("before", 30, { at: "2030-02-01T19:59:59Z" });
+    await api.record("after", 7, { at: "2030-02-01T20:00:00Z" });
+    expect((await invoices())[1]).toEqual([30, 207]);
+  });
+
+  it("pays nothing if it has expired and January has closed", async () => {
+    await api.passTo("2030-02-04T00:00:00Z");
+    expect(await grant({ asOf: BOUGHT, expires: "1d" })).toMatchObject({ state: "expired", used: 0 });
+  });
+
+  it("is refused if it had expired at its asOf", async () => {
+    expect(await api.refusal("PUT", PATH, { amount: 500, asOf: BOUGHT, expires: BOUGHT })).toBe(
+      "EXPIRY_PASSED",
+    );
+  });
+
+  it("is refused before cluster version 12 if it has expired", async () => {
+    api.service.logVersion = 11;
+    expect(await api.refusal("PUT", PATH, { amount: 500, asOf: BOUGHT, expires: "1d" })).toBe(
+      "EXPIRY_PASSED",
+    );
+  });
+
+  it("counts a duration from its asOf", async () => {
     expect(await grant({ asOf: BOUGHT, expires: "2d" })).toMatchObject({
       expiresAt: "2030-02-02T20:00:00.000Z",
     });
@@ -106,3 +145,91 @@ it.for([
     expect(await api.ok("DELETE", PATH)).toMatchObject({ changed: false });
   },
 );
+
+describe("a grant that arrives after its expiry on 15 January", () => {
+  const EXPIRED = { asOf: "2030-01-11T00:00:00Z", expires: "2030-01-15T00:00:00Z" };
+  const reset = () => api.ok("POST", `${ACME}/reset`);
+  beforeEach(async () => {
+    api = await CreditBench.start({ max: 0, maxOverage: 1_000 });
+  });
+
+  it("pays for exactly the events before that time, although the ledger has merged their spans", async () => {
+    for (let hours = 0; hours < 14 * 24; hours += 6)
+      await use(10, new Date(Date.parse(EXPIRED.asOf) + hours * 3_600_000).toISOString());
+    expect(await grant(EXPIRED)).toMatchObject({ used: 160 });
+    expect(await invoices()).toEqual([[160, 400]]);
+  });
+
+  it("pays at most its amount", async () => {
+    await use(600, "2030-01-12T00:00:00Z");
+    await use(50, "2030-01-16T00:00:00Z");
+    expect(await grant(EXPIRED)).toMatchObject({ state: "spent" });
+    expect(await invoices()).toEqual([[500, 150]]);
+  });
+
+  it("leaves the later overage, which a dated raise can still cover", async () => {
+    await api.ok("PUT", "/v1/plans/pro", { limits: { tokens: { max: 1_000 } } });
+    await use(100, "2030-01-12T00:00:00Z");
+    await use(50, "2030-01-16T00:00:00Z");
+    await grant(EXPIRED);
+    await api.ok("PATCH", "/v1/subjects/acme", {
+      plan: "pro",
+      anchor: EXPIRED.expires,
+      asOf: EXPIRED.expires,
+    });
+    expect(await invoices()).toEqual([[100, 0]]);
+  });
+
+  it("pays the overage that a reset has left due, and frees none of maxOverage for it", async () => {
+    await use(100, "2030-01-12T00:00:00Z");
+    await use(50, "2030-01-16T00:00:00Z");
+    await reset();
+    await use(7, "2030-01-17T00:00:00Z");
+    await grant(EXPIRED);
+    expect(await invoices()).toEqual([[100, 57]]);
+    expect(await api.check(0)).toMatchObject({ remaining: 993 });
+  });
+
+  it("is stored even if the subject has the most live grants", async () => {
+    await api.passTo("2030-01-16T00:00:00Z");
+    for (let id = 0; id < LIVE_GRANTS_MAX; id++) await api.grant(`g${id}`, 1);
+    expect(await grant(EXPIRED)).toMatchObject({ state: "expired" });
+  });
+});
+
+describe("a grant that expires 90 days from now, and is sent again a day later", () => {
+  const inDays = (days: number, errorMs = 0): string =>
+    new Date(api.service.time + days * DAY_MS + errorMs).toISOString();
+  let first: Fields;
+  beforeEach(async () => {
+    api = await CreditBench.start();
+    first = await grant({ expires: inDays(90) });
+    await api.passTo(inDays(1));
+  });
+
+  it.for([0, 60_000, -60_000])("is a repeat if its lifetime differs by %i ms", async (errorMs) => {
+    expect(await grant({ expires: inDays(90, errorMs) })).toEqual({ ...first, changed: false });
+  });
+
+  it.for([60_001, -60_001])("is refused if its lifetime differs by %i ms", async (errorMs) => {
+    expect(await api.refusal("PUT", PATH, { amount: 500, expires: inDays(90, errorMs) })).toBe(
+      "GRANT_CONFLICT",
+    );
+  });
+
+  it("is refused with an asOf, and the remedy that the refusal names works", async () => {
+    const asOf = inDays(-1);
+    const response = await api.send("PUT", PATH, { amount: 500, asOf, expires: inDays(90) });
+    const { detail } = (await response.json()) as Fields;
+    expect(detail).toBeMessage("grant with another expiry", String(first["expiresAt"]));
+    for (const expires of ["90d", first["expiresAt"]])
+      expect(await grant({ asOf, expires })).toEqual({ ...first, changed: false });
+  });
+
+  it.for([11, 12])("is refused with another amount in cluster version %i", async (version) => {
+    api.service.logVersion = version;
+    const response = await api.send("PUT", PATH, { amount: 501, expires: inDays(90) });
+    const { detail } = (await response.json()) as Fields;
+    expect(detail).toBeMessage(`grant with another amount in version ${version}`, 500);
+  });
+});

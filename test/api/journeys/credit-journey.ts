@@ -15,7 +15,7 @@ import { allowance, DAY_MS } from "./contract.ts";
 import { Customer } from "./customer.ts";
 import { format, HOUR_MS, PRICES, STARTS, SUBJECT } from "./journey.ts";
 import { MemoryNode } from "./node.ts";
-import { MAX_OVERAGE, type Parts, Wallet } from "./wallet.ts";
+import { type Credit, MAX_OVERAGE, type Parts, Wallet } from "./wallet.ts";
 
 type Delivery = "prompt" | "late";
 type ListedGrant = Readonly<{ id: string; used: number; remaining: number }>;
@@ -75,7 +75,13 @@ export async function runCreditJourneys(
   }
   return [
     ...CASES,
-    delivery === "late" ? "credit before a raise's webhook" : "ended period paid by a dated grant",
+    ...(delivery === "late"
+      ? ["credit before a raise's webhook"]
+      : [
+          "ended period paid by a dated grant",
+          "usage paid by a grant that arrived expired",
+          "top-up repeated",
+        ]),
   ].filter((name) => !seen.has(name));
 }
 
@@ -150,7 +156,10 @@ class CreditJourney {
       }
       if (step < STEPS) await this.#act(`s${step}`);
     }
-    if (this.#delivery === "prompt") await this.#grantLate();
+    if (this.#delivery === "late") return;
+    await this.#grantLate();
+    await this.#grantExpired();
+    await this.#repeatTopUp();
   }
 
   /** A pack is bought in a period's last hour, and sent with `asOf` in the next period. The wallet has it from the start. */
@@ -169,6 +178,44 @@ class CreditJourney {
     wallet.followContract();
     await this.#call("late-3");
     await this.node.send("PUT", `${PATH}/grants/${id}`, { amount, asOf });
+    await this.#inspect();
+  }
+
+  /** A pack lasts an hour, and is sent with `asOf` an hour after its expiry. The wallet has it from the start. */
+  async #grantExpired(): Promise<void> {
+    const wallet = this.#wallet;
+    const { contract, afterTrial } = this.#customer;
+    await this.#agenda.runUntil(Date.now() + HOUR_MS);
+    const bought = Date.now();
+    if (afterTrial !== undefined || contract.periodAt(bought).end <= bought + 3 * HOUR_MS) return;
+    wallet.followContract();
+    // Another grant would pay for the usage in the meantime.
+    for (const other of wallet.credits.filter((one) => wallet.left(one) > 0)) await this.#void(other);
+    const credit = { id: "expired", amount: this.#prng.pick([400, 5_000]), end: bought + HOUR_MS };
+    this.#note(`grant ${credit.id} of ${credit.amount} is bought`);
+    wallet.grant(credit);
+    for (let call = 1; call <= 24; call++) {
+      await this.#agenda.runUntil(bought + call * 300_000);
+      await this.#call(`expired-${call}`);
+    }
+    if (wallet.spent(credit) > 0) this.#seen.add("usage paid by a grant that arrived expired");
+    const body = { amount: credit.amount, asOf: format(bought), expires: "1h" };
+    await this.node.send("PUT", `${PATH}/grants/${credit.id}`, body);
+    await this.#inspect();
+  }
+
+  /** Each delivery computes the expiry from its own time. */
+  async #repeatTopUp(): Promise<void> {
+    this.#wallet.followContract();
+    const credit = { id: "repeated", amount: 400, end: Date.now() + 90 * DAY_MS };
+    this.#wallet.grant(credit);
+    for (let delivery = 0; delivery < 3; delivery++) {
+      const body = { amount: credit.amount, expires: format(Date.now() + 90 * DAY_MS) };
+      await this.node.send("PUT", `${PATH}/grants/${credit.id}`, body);
+      await this.#agenda.runUntil(Date.now() + HOUR_MS);
+    }
+    this.#seen.add("top-up repeated");
+    this.#wallet.followContract();
     await this.#inspect();
   }
 
@@ -200,7 +247,7 @@ class CreditJourney {
     if (dice < 0.66) return this.#grantByMistake(id);
     if (dice < 0.8) return isInformed || overage === 0 ? this.#grant(id) : undefined;
     if (dice < 0.9) return isInformed ? this.#refund() : undefined;
-    if (dice < 0.95) return this.#void();
+    if (dice < 0.95) return this.#void(this.#wallet.credits.at(-this.#prng.between(1, 2)));
     if (!isReset) return this.#reset();
   }
 
@@ -266,8 +313,7 @@ class CreditJourney {
     if (this.#wallet.parts(Date.now()).overage > 0) this.#seen.add("overage billed again");
   }
 
-  async #void(): Promise<void> {
-    const credit = this.#wallet.credits.at(-this.#prng.between(1, 2));
+  async #void(credit: Credit | undefined): Promise<void> {
     if (credit === undefined) return;
     this.#note(`void ${credit.id}`);
     this.#wallet.void(credit);

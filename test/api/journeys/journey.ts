@@ -184,6 +184,7 @@ class Journey {
     await this.#audit();
     await this.#reorderRequests();
     await this.#gainQuota();
+    await this.#repeatSignUp();
   }
 
   async #putPlans(others: object): Promise<void> {
@@ -469,6 +470,28 @@ class Journey {
       results.push({ plan, resetAt });
     }
     assert.deepEqual(results[1], results[0], "any order of requests ends in the same plan and calendar");
+  }
+
+  /** A handler without the provider's timestamps sends the time of each delivery as the anchor. */
+  async #repeatSignUp(): Promise<void> {
+    const { node } = this;
+    const subject = "repeater";
+    const signUp = () =>
+      node.send("PATCH", `/v1/subjects/${subject}`, { plan: "pro", anchor: format(Date.now()) });
+    await signUp();
+    const { resetAt } = await this.#readPage("tokens", subject);
+    for (let delivery = 1; delivery <= 3; delivery++) {
+      await this.#agenda.runUntil(Date.now() + this.#network.pick([5_000, HOUR_MS, DAY_MS - 1]));
+      await node.send("POST", "/v1/usage", { policy: "tokens", subject, event: `r${delivery}`, by: 100 });
+      await signUp();
+    }
+    await this.#agenda.runUntil(Date.now() + 1_000);
+    const page = await this.#readPage("tokens", subject);
+    assert.deepEqual(
+      [page.resetAt, page.remaining],
+      [resetAt, allowance("pro") - 300],
+      "a repeated sign-up gives one allowance",
+    );
   }
 
   async #gainQuota(): Promise<void> {

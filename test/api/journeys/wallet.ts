@@ -9,7 +9,7 @@ import { allowance, type Contract } from "./contract.ts";
 const UNIT = 10;
 export const MAX_OVERAGE = 200;
 
-interface Credit {
+export interface Credit {
   readonly id: string;
   readonly amount: number;
   /** The time of the expiry, or of the void. */

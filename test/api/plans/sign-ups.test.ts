@@ -100,6 +100,94 @@ describe("a plan with an anchor", () => {
   });
 });
 
+describe("a sign-up whose anchor is the time of its delivery", () => {
+  const KEPT = { anchor: START, changed: false, warnings: [{ code: "ANCHOR_KEPT" }] };
+  async function deliver(time: string, fields: object = {}, path = PATH): Promise<Fields> {
+    await api.passTo(at(time));
+    return await api.ok("PATCH", path, { plan: "pro", anchor: at(time), ...fields });
+  }
+  async function remaining(): Promise<unknown> {
+    await api.passTo(new Date(api.service.time + 1_000).toISOString());
+    return (await check(0))["remaining"];
+  }
+
+  it.for([{}, { asOf: at("02-05T09:59") }])(
+    "gives one allowance in three deliveries with %j",
+    async (fields) => {
+      await deliver("02-05T10:00", fields);
+      for (const time of ["02-05T11:00", "02-08T09:59"]) {
+        await check(400);
+        await check(400, "weekly");
+        expect(await deliver(time, fields, `${PATH}?dryRun=true`)).toMatchObject(KEPT);
+        expect(await deliver(time, fields)).toMatchObject(KEPT);
+      }
+      expect(await remaining()).toBe(200);
+      expect(await check(0, "weekly")).toMatchObject({ remaining: 200 });
+      expect(await periods()).toEqual([[START, at("03-05T10:00"), 800]]);
+    },
+  );
+
+  it("keeps one of two anchors that arrive at once", async () => {
+    await api.passTo(at("02-05T10:01"));
+    const responses = await Promise.all(
+      [START, at("02-05T10:01")].map((anchor) => assign({ plan: "pro", anchor })),
+    );
+    expect(responses.map(({ anchor }) => anchor)).toEqual([START, START]);
+  });
+
+  it("does not cover the overage of the period before the first anchor", async () => {
+    await api.passTo(at("02-05T10:05"));
+    await api.record("free", 25, { at: at("02-05T10:02") });
+    for (const time of ["02-05T10:05", "02-05T11:00"]) await deliver(time, { asOf: START });
+    expect(await api.usage(`&since=${at("01-01T00:00")}`)).toMatchObject([{ overage: 20 }]);
+  });
+
+  it.for([
+    ["three days later", "02-08T10:00", {}, 1_000],
+    ["with newPeriod", "02-06T10:00", { newPeriod: true }, 1_000],
+    ["with that anchor as asOf", "02-06T10:00", { asOf: at("02-06T10:00") }, 1_000],
+    ["with another plan", "02-06T10:00", { plan: "small" }, 100],
+    ["with newPeriod false", "02-06T10:00", { newPeriod: false }, 600],
+  ] as const)("moves the anchor if it is sent %s", async ([, time, fields, expected]) => {
+    await deliver("02-05T10:00");
+    await check(400);
+    const { anchor, warnings } = await deliver(time, fields);
+    expect([anchor, warnings, await remaining()]).toEqual([at(time), undefined, expected]);
+  });
+
+  it("moves the anchor before cluster version 12", async () => {
+    api.service.logVersion = 11;
+    await deliver("02-05T10:00");
+    expect(await deliver("02-05T11:00")).toMatchObject({ anchor: at("02-05T11:00") });
+  });
+
+  it("is recognized if the anchors are dates", async () => {
+    await deliver("02-05T10:00", { anchor: "2030-02-05" });
+    expect(await deliver("02-06T01:00", { anchor: "2030-02-06" })).toMatchObject({
+      ...KEPT,
+      anchor: "2030-02-05",
+    });
+  });
+
+  it("does not prolong a trial", async () => {
+    const until = (from: string) => ({ plan: "small", next: { plan: "pro", from, anchor: from } });
+    await deliver("02-05T10:00", until(END));
+    await check(100);
+    expect(await deliver("02-06T10:00", until(at("03-08T10:00")))).toMatchObject({
+      ...KEPT,
+      next: { from: END },
+    });
+    await api.passTo(END);
+    expect(await remaining()).toBe(1_000);
+  });
+
+  it("still schedules another change", async () => {
+    const next = { plan: null, from: END };
+    await deliver("02-05T10:00", { next: { plan: "small", from: at("03-06T10:00") } });
+    expect(await deliver("02-06T10:00", { next })).toMatchObject({ ...KEPT, next, changed: true });
+  });
+});
+
 describe("while a change is scheduled", () => {
   const next = { plan: null, from: END };
   beforeEach(() => assign({ plan: "pro", next }).then(() => undefined));

@@ -74,6 +74,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   billers: { billers: 0 },
   rebills: { rebills: false },
   safeDefaults: { safeDefaults: false },
+  lateWebhooks: { lateWebhooks: false },
   jobs: { jobs: false },
   webhookAfterMs: "size",
   erasures: { erasures: false },

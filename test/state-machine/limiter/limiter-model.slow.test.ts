@@ -18,6 +18,7 @@ import { addressHistory, limiterHistory } from "../generators/limiter-commands.t
 import { planHistory, SUBJECTS } from "../generators/plan-commands.ts";
 import { rebillHistory } from "../generators/rebill-commands.ts";
 import { safeDefaultHistory } from "../generators/safe-default-commands.ts";
+import { webhookHistory } from "../generators/webhook-commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { applyBoth } from "../model/apply-both.ts";
 import { storedOrder } from "../model/expiry-order.ts";
@@ -30,9 +31,11 @@ import {
   PLAN_CASES,
   RARE_PLAN_CASES,
   RARE_SAFE_DEFAULT_CASES,
+  RARE_WEBHOOK_CASES,
   REBILL_CASES,
   SAFE_DEFAULT_CASES,
   SUBSCRIPTION_CASES,
+  WEBHOOK_CASES,
 } from "../model/naive-plans.ts";
 import { PlanAudit } from "../model/plan-audit.ts";
 
@@ -231,6 +234,16 @@ describe("the limiter", () => {
       expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, jobHistory);
     expect(
       JOB_CASES.filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("matches the reference model when sign-ups and top-ups arrive again or late, before and after version 12", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(60, 300); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, webhookHistory);
+    expect(
+      [...WEBHOOK_CASES, ...RARE_WEBHOOK_CASES].filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });

@@ -363,6 +363,31 @@ export class NaiveAssignments {
     return { before, after, startsPeriod, isIgnored: isDated ? false : undefined };
   }
 
+  /** If the request repeats a sign-up, returns it without its anchor. */
+  findRepeat(request: Assign): Assign | undefined {
+    const { plans, note } = this.#world;
+    const { patch, asOf, newPeriod, impliedPeriod: time = -1 } = request;
+    const { plan, anchor = "", next } = plans.subjects.get(request.subject) ?? {};
+    const isSoonAfter = (first: number, second: number): boolean =>
+      second > first && second - first < 259_200_000;
+    if (newPeriod !== undefined || !plan || patch.plan !== plan || !isSoonAfter(Date.parse(anchor), time))
+      return undefined;
+    note("dated anchors that moved soon", asOf !== undefined && asOf >= time);
+    if (asOf !== undefined && asOf >= time) return undefined;
+    const keepsNext =
+      next && patch.next && next.plan === patch.next.plan && isSoonAfter(next.from, patch.next.from);
+    note("sign-ups repeated");
+    note("trials repeated", keepsNext === true);
+    return {
+      ...request,
+      patch: { ...patch, anchor: undefined, ...(keepsNext && { next }) },
+      asOf: asOf && Math.max(asOf, Date.parse(anchor)),
+      anchors: undefined,
+      impliedPeriod: undefined,
+      ...(keepsNext && { impliesNextPeriod: undefined }),
+    };
+  }
+
   /** The request as if it had asked for the periods that it implies, unless that would void it. */
   #imply(request: Assign): Assign {
     const { plans, note } = this.#world;

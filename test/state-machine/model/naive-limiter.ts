@@ -224,6 +224,8 @@ export class NaiveLimiter {
   hasLateTimers = false;
   /** Whether the rules of payload format 10 apply. */
   hasSafeDefaults = false;
+  /** Whether the rules of payload format 11 apply. */
+  hasBillingRecord = false;
   readonly #assignments = new NaiveAssignments({
     plans: this.plans,
     policies: this.policies,
@@ -346,10 +348,11 @@ export class NaiveLimiter {
   }
 
   #assign(operation: Assign): Outcome {
-    const result = this.#assignments.assign(operation, this.#stamp, this.hasSafeDefaults);
+    const repeat = this.hasBillingRecord ? this.#assignments.findRepeat(operation) : undefined;
+    const result = this.#assignments.assign(repeat ?? operation, this.#stamp, this.hasSafeDefaults);
     if (typeof result === "string") return refusal(result, 0);
     if (!result.isReplay) this.#changes++;
-    return toPlanOutcome(result);
+    return toPlanOutcome({ ...result, isRepeat: repeat && true });
   }
 
   /** Why an operation on counters may not make this write, if the key is a stored period of a live policy. */
@@ -396,7 +399,17 @@ export class NaiveLimiter {
       ({ until, nominalUntil }) => until <= now && now < closingTime(policy.periods.retentions, nominalUntil),
     );
     const current = this.#currentMax(name, subject);
-    const result = policy.credits.put(operation, now, { near, ended }, current, () => ++this.#changes);
+    const around = (time: number) =>
+      policy.periods
+        .near(`${name}:${subject}`, [now, time])
+        .filter(({ nominalUntil }) => now < closingTime(policy.periods.retentions, nominalUntil));
+    const result = policy.credits.put(
+      operation,
+      now,
+      { near, ended, around },
+      current,
+      () => ++this.#changes,
+    );
     return typeof result === "string" ? refusal(result, 0) : result;
   }
 
@@ -513,6 +526,7 @@ export class NaiveLimiter {
       counter: this.#counter.bind(this),
       note: this.#note.bind(this),
       hasSafeDefaults: () => this.hasSafeDefaults,
+      takesExpiredGrants: () => this.hasBillingRecord,
       returnsCredit: () => this.hasLateTimers,
       offset: (key) => this.#read(`offset ${key}`)?.amount ?? 0n,
       datesOverage: () => this.hasSubscriptions,

@@ -100,7 +100,20 @@ export const JOB_CASES = [
   "mapped addresses counted by default",
 ] as const;
 
+/** The rules of payload format 11 for sign-ups and top-ups that arrive again or late. */
+export const WEBHOOK_CASES = [
+  "sign-ups repeated",
+  "trials repeated",
+  "dated anchors that moved soon",
+  "overage paid by an expired grant",
+  "overage left by an expired grant",
+] as const;
+
+export const RARE_WEBHOOK_CASES = ["overage from before a reset paid by an expired grant"] as const;
+
 export type PlanCase = (
+  | typeof WEBHOOK_CASES
+  | typeof RARE_WEBHOOK_CASES
   | typeof JOB_CASES
   | typeof SAFE_DEFAULT_CASES
   | typeof RARE_SAFE_DEFAULT_CASES

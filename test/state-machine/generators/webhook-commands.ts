@@ -1,0 +1,98 @@
+/** Sign-ups and top-ups that arrive again or late, for the policies and plans of plan-commands.ts. */
+
+import { Prng } from "../../../src/base/index.ts";
+import {
+  type Assign,
+  applyPayload,
+  type Item,
+  type Operation,
+  type Payload,
+} from "../../../src/state-machine/index.ts";
+import { MemoryTable } from "../kits/memory-table.ts";
+import { withBudgets } from "../model/expiry-trace.ts";
+import { item, WIDE } from "./commands.ts";
+import { resolveOperation } from "./erasure-commands.ts";
+import { check, DAY_MS, HOUR_MS } from "./limiter-commands.ts";
+import { assign, planHistory, putGrant } from "./plan-commands.ts";
+
+const TRIAL_MS = 14 * DAY_MS;
+const LIMIT = { policy: "tokens", subject: "x" } as const;
+
+const formatAnchor = (time: number): string => new Date(time).toISOString();
+
+export class WebhookDrawer {
+  readonly #prng: Prng;
+  #ids = 0;
+
+  constructor(prng: Prng) {
+    this.#prng = prng;
+  }
+
+  draw(time: number): Operation[] {
+    const dice = this.#prng.real();
+    if (dice < 0.25) return this.#signUpTwice(time - (time % 1_000));
+    if (dice < 0.55) return [this.#record(time), this.#record(time)];
+    if (dice < 0.6) return [{ ...check({ ...LIMIT, cost: 0n }), resets: true }];
+    return [this.#topUp(time)];
+  }
+
+  #signUpTwice(now: number): Assign[] {
+    const prng = this.#prng;
+    const plan = prng.pick(["free", "pro"]);
+    const first = now - prng.pick([1_000, 1_000, HOUR_MS, 3 * DAY_MS - 1_000, 3 * DAY_MS]);
+    const isTrial = prng.chance(0.4);
+    const dating = prng.pick(["none", "none", "event", "anchor"] as const);
+    return [first, now].map((start) => {
+      const from = start + TRIAL_MS;
+      const next = isTrial ? { plan: "pro", from, anchor: formatAnchor(from) } : null;
+      return {
+        ...assign("x", { plan, anchor: formatAnchor(start), next }),
+        anchors: [],
+        impliedPeriod: start,
+        asOf: { none: undefined, event: first - 500, anchor: start }[dating],
+        ...(isTrial && { impliesNextPeriod: true }),
+      };
+    });
+  }
+
+  #record(time: number): Operation {
+    const prng = this.#prng;
+    const at = time - prng.pick([0, 400, 1_500, HOUR_MS]);
+    return {
+      ...check({ ...LIMIT, event: `w${++this.#ids}`, cost: prng.pick([4n, 12n, 30n]), at }),
+      isUsage: true,
+    };
+  }
+
+  #topUp(time: number): Operation {
+    const prng = this.#prng;
+    const expiresAt = time - prng.pick([0, 300, 1_000, HOUR_MS, 2 * DAY_MS]);
+    const asOf = expiresAt - prng.pick([0, 500, HOUR_MS, 20 * DAY_MS]);
+    const expiry = asOf < expiresAt && prng.chance(0.5) ? { afterMs: expiresAt - asOf } : { at: expiresAt };
+    return {
+      ...putGrant(LIMIT.policy, LIMIT.subject, `w${++this.#ids}`, prng.pick([1n, 3n, 20n])),
+      asOf,
+      expiry,
+    };
+  }
+}
+
+/** A log of cluster version 11 that continues in version 12. */
+export function webhookHistory(seed: number, entries: number): (Payload & { items: Item[] })[] {
+  const prng = new Prng(seed + 3_000_000);
+  const table = new MemoryTable();
+  const drawer = new WebhookDrawer(prng);
+  const upgradeAt = prng.pick([1, 10, 25]);
+  return withBudgets(planHistory(seed, entries, 0, 7), seed).map((entry, at) => {
+    const time = entry.time ?? 0;
+    const drawn = at === 0 ? [] : drawer.draw(time).map((one) => item(one));
+    const items = [...entry.items, ...drawn].map((one) => {
+      if (one.kind === "run") return one;
+      const operation = resolveOperation(table, one.command.operation, time, () => table.subjectKeys());
+      return { ...one, command: { ...one.command, operation } };
+    });
+    const payload = { ...entry, format: at < upgradeAt ? 10 : 11, items } as const;
+    applyPayload(table, payload, WIDE);
+    return payload;
+  });
+}
