@@ -133,12 +133,8 @@ it("a subject with a quota of 0 is admitted again after each new credit grant, u
   expect(await admitted()).toBe(0);
 });
 
-it("creating a credit grant again with the same ID changes and logs nothing, whether it is live, spent, expired or voided", async () => {
-  const lines: unknown[] = [];
-  const api = await CreditBench.start(
-    { max: 0 },
-    { onOperated: ({ grant }) => void (grant && lines.push(grant)) },
-  );
+it("creating a credit grant again with the same ID changes and records nothing, whether it is live, spent, expired or voided", async () => {
+  const api = await CreditBench.start({ max: 0 });
   const expiries = { spent: "1h", expired: "1d", voided: "30d", live: "30d" };
   for (const [id, expires] of Object.entries(expiries)) await api.grant(id, 5, expires);
   await use(6)(api);
@@ -153,9 +149,9 @@ it("creating a credit grant again with the same ID changes and logs nothing, whe
       remaining: state === "live" ? 5 : 0,
     });
   expect(await api.grants()).toEqual(before);
-  expect(lines).toMatchObject([
-    ...Object.keys(expiries).map((id) => ({ id, amount: "5", state: "live" })),
-    { state: "voided" },
+  expect((await api.changes("?kind=grant&kind=void")).reverse()).toMatchObject([
+    ...Object.keys(expiries).map((id) => ({ after: { id, amount: 5, state: "live" } })),
+    { before: { state: "live" }, after: { state: "voided" } },
   ]);
 });
 

@@ -228,7 +228,8 @@ describe("an erasure", () => {
       ],
     });
     expect(api.service.search("acme")).toEqual([]);
-    expect(lines).toMatchObject([{ request: `DELETE ${SUBJECT}`, erasure: { forced: true } }]);
+    expect(lines).toMatchObject([{ request: `DELETE ${SUBJECT}` }]);
+    expect(await api.changes("?kind=erasure")).toMatchObject([{ after: { forced: true } }]);
   });
 
   it("gives a customer who returns in the same period another key and ID, each time", async () => {

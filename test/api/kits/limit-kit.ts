@@ -74,6 +74,11 @@ export class LimitBench {
     return Object.fromEntries(counters.map(({ key, value }) => [key, value]));
   }
 
+  /** One page of the history of changes. @param query - begins with `?`. */
+  async changes(query: string = "", headers: Headers = {}): Promise<Fields[]> {
+    return (await this.ok("GET", `/v1/changes${query}`, undefined, headers))["changes"] as Fields[];
+  }
+
   goTo(timestamp: string): void {
     this.service.time = Date.parse(timestamp);
   }

@@ -78,7 +78,7 @@ describe("PATCH of a policy or a per-subject override", () => {
     for (const path of ["tokens", "tokens?dryRun=true", "tokens/subjects/globex"])
       await expectRefusal(await api.send("PATCH", url(path), { max: 1 }, headers), "NOT_ALLOWED");
     await api.patch(ACME, SUBSCRIBED, headers);
-    expect(lines.at(-1)).toMatchObject({ by: "support", rule: { newPeriod: true } });
+    expect(await api.changes("?limit=1", AS_OPERATOR)).toMatchObject([{ by: "support", newPeriod: true }]);
   });
 
   it.for<[string, object]>([
@@ -130,7 +130,7 @@ it("refuses a subject's 33rd change of billing anchor, even in a dry run", async
   for (let number = 1; number <= 32; number++) await api.put(ACME, anchored(number));
   for (const query of ["?dryRun=true", ""])
     expect(await api.refusal("PUT", url(ACME + query), anchored(33))).toBe("POLICY_CONFLICT");
-  expect(lines).toHaveLength(32);
+  expect(await api.changes("?kind=override")).toHaveLength(32);
 });
 
 describe("a PUT", () => {
@@ -273,8 +273,8 @@ it("the audit log records a policy change, a usage reset and a counter that a st
   }
   const by = "operator";
   expect(lines).toMatchObject([
-    { by, request: `PATCH ${url("tokens")}`, rule: { before: { max: "100" }, after: { max: "5" } } },
-    { by, request: `POST ${url(ACME)}/reset`, reset: true },
+    { by, request: `PATCH ${url("tokens")}` },
+    { by, request: `POST ${url(ACME)}/reset` },
     { by, counters: [{ replace: "visits" }] },
   ]);
 });

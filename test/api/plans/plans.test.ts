@@ -84,11 +84,11 @@ it("PUT of a plan reports changed: true and writes an audit line only if the lim
       subjects: 1,
       changed: true,
     });
-  const edit = {
-    before: { limits: { tokens: { max: "50" } } },
-    after: { limits: { tokens: { max: "70" } } },
-  };
-  expect(lines.map(({ rule }) => rule)).toEqual([{ before: {}, after: { plan: "free" } }, edit, edit]);
+  expect(lines.map(({ request }) => request)).toEqual([`PATCH ${ACME}`, `PUT ${FREE}`, `PUT ${FREE}`]);
+  expect(await api.changes("?limit=2")).toMatchObject([
+    { before: { limits: { tokens: { max: 50 } } }, after: raised },
+    { before: {}, after: { plan: "free" } },
+  ]);
   expect(await api.limit(CALL)).toMatchObject({ limit: 70 });
 });
 

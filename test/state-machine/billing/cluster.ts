@@ -12,6 +12,7 @@ import {
 } from "../../../src/node/service/limiter/usage-report.ts";
 import type { Steps } from "../../../src/node/service/read-steps.ts";
 import { listPeriodCounters } from "../../../src/state-machine/billing/period-counters.ts";
+import { CHANGE_SET } from "../../../src/state-machine/billing/row-ids.ts";
 import * as counter from "../../../src/state-machine/index.ts";
 import type { Query, QueryAnswer } from "../../../src/store/index.ts";
 import { memorySource } from "../../store/memory-source.ts";
@@ -116,9 +117,10 @@ export class StateMachineCluster {
     assert.equal(this.#state.totals().digest, digest);
   }
 
+  /** Leaves out the history of changes. */
   countRows(table: counter.Table): number {
     this.flush();
-    return [...this.#disk.all(table)].length;
+    return [...this.#disk.all(table)].filter((row) => !`${Object(row).set}`.startsWith(CHANGE_SET)).length;
   }
 
   apply(operation: counter.Operation, resetTo?: number): counter.Outcome {

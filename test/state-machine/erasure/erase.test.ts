@@ -86,7 +86,7 @@ describe("an erased subject", () => {
   it("leaves no timer, even if the step's lists are older than the period", () => {
     const node = new ErasingNode({ ...DAILY, keepMs: DAY_MS });
     node.count(1n, ADA);
-    node.step(eraseStep(ADA, "p"));
+    for (const policy of ["p", undefined]) node.step(eraseStep(ADA, policy));
     expect(searchAfterBacklog(node.table, ADA)).toEqual([]);
   });
 

@@ -5,6 +5,7 @@ import { Prng } from "../../../src/base/index.ts";
 import {
   applyPayload,
   type BackgroundKind,
+  CHANGE_KEPT_MS,
   type Command,
   EMPTY_TOTALS,
   findBackground,
@@ -60,6 +61,7 @@ const BACKLOGS: Readonly<Record<BackgroundKind, string>> = {
   sessions: "backlog of sessions",
   notices: "backlog of notices",
   events: "backlog of events",
+  changes: "backlog of changes",
 };
 
 class Replica {
@@ -160,12 +162,17 @@ class Pair {
     return true;
   }
 
-  /** Compares the replicas without a backlog, and again once the notices are due. */
+  /** Compares the replicas without a backlog, and again once the notices and the history of changes are due. */
   finish(): void {
     this.starved.apply(AMPLE);
     this.#compareState();
-    const time = this.prompt.table.totals().time + NOTICE_KEPT_MS;
-    if (this.run({ time, elapsed: 0, items: [] })) this.#compareState();
+    for (const keptMs of [NOTICE_KEPT_MS, CHANGE_KEPT_MS]) {
+      const time = this.prompt.table.totals().time + keptMs;
+      const isComparable = this.run({ time, elapsed: 0, items: [] });
+      this.#noteBacklog();
+      if (!isComparable) return;
+      this.#compareState();
+    }
   }
 
   #compareState(): void {

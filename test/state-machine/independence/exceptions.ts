@@ -3,10 +3,12 @@
 import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
 import { ownerOf } from "../../../src/state-machine/events/id-sets.ts";
 import {
+  CHANGE_KEPT_MS,
   type Change,
   changesOf,
   closingTime,
   decodeAssignmentResult,
+  decodeChangedValue,
   decodeExpiryChanges,
   decodeGrantResult,
   decodePlanResult,
@@ -18,6 +20,7 @@ import {
   isListed,
   LIMITS,
   type Limits,
+  type ListedChange,
   NOTICE_KEPT_MS,
   type Operation,
   type StateAnswer,
@@ -175,6 +178,16 @@ export function comparableAnswer(answer: StateAnswer, table: WorkingSet, hasCutT
   if (answer.kind === "notices") {
     const kept = answer.notices.filter(({ time }) => time + NOTICE_KEPT_MS > table.totals().time);
     return normalize(kept, []);
+  }
+  if (answer.kind === "changeRecords") {
+    const kept = answer.records.filter(({ time }) => time + CHANGE_KEPT_MS > table.totals().time);
+    const decode = ({ kind }: ListedChange, value: ListedChange["before"]) =>
+      value === undefined ? value : decodeChangedValue(kind, value);
+    // A step of an erasure may remove a row that a timer has yet to remove, and then has a record.
+    const decoded = kept
+      .filter(({ kind }) => kind !== "erasure")
+      .map((one) => ({ ...one, before: decode(one, one.before), after: decode(one, one.after) }));
+    return normalize(decoded, ["subjects"]);
   }
   // Until a scheduled change is stored, the earlier plan counts the subject, and a period that it ends has no closing time.
   if (answer.kind === "plans") return normalize(answer, ["subjects"]);

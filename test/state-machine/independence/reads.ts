@@ -48,6 +48,7 @@ export function otherReads(table: WorkingSet, keys: readonly string[]): StateQue
     { kind: "settings" },
     { kind: "policies" },
     { kind: "notices", after: 0, limit: ALL },
+    { kind: "changeRecords", limit: ALL },
     ...SUBJECTS.map((subject) => ({ kind: "plans", subject, withOwners: true }) as const),
     ...policies.flatMap((policy) => policyReads(table, policy, keys)),
   ];

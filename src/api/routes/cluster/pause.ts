@@ -2,6 +2,7 @@ import { z } from "zod";
 import { PAUSED_SETTING } from "../../../state-machine/index.ts";
 import { noBody } from "../../request/body.ts";
 import { NOT_IDEMPOTENT } from "../../request/parameters.ts";
+import { withReason } from "../../request/reason.ts";
 import { route } from "../../route.ts";
 import { changeSetting } from "../change-setting.ts";
 import { jsonContent } from "../content.ts";
@@ -19,7 +20,7 @@ export const resume = route({
     "A restored or recovered cluster lacks its latest writes, so it serves only the operator token, and sends no webhook. " +
     "Repair it before you send this request. A repeat changes nothing.",
   help: "resume a restored or recovered cluster",
-  headers: NOT_IDEMPOTENT,
+  headers: withReason(NOT_IDEMPOTENT),
   body: noBody("resuming"),
   responses: {
     200: {

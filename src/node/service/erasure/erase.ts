@@ -66,7 +66,10 @@ function* removeAll(
 ): Steps<Erasure["state"]> {
   let [{ parts }, isLastPass, hasBegun] = [found, false, false];
   while (parts.length > 0) {
+    const wasComplete = !parts.some(hasFullList);
     for (const { grants: _, ...part } of parts) {
+      // The step without a policy records the erasure as finished.
+      if (part.policy === undefined && !wasComplete) continue;
       for (let isRepeat = false; ; isRepeat = true) {
         if (hasBegun && (isRepeat || !isLastPass) && isLate()) return "paused";
         hasBegun = true;
@@ -75,7 +78,6 @@ function* removeAll(
         if (result === "complete") break;
       }
     }
-    const wasComplete = !parts.some(hasFullList);
     if (isLastPass && wasComplete) break;
     isLastPass = wasComplete;
     ({ parts } = yield* readAnswer(scan, "linearizable"));

@@ -1,0 +1,74 @@
+/** The responses about the history of changes. */
+
+import { z } from "zod";
+import { CHANGE_KINDS } from "../../base/index.ts";
+import { permissions, rateLimit } from "./access.ts";
+import { bigInteger, whole } from "./fields.ts";
+import { grant } from "./grants.ts";
+import { fields } from "./limits.ts";
+import { PLAN_SCHEMAS } from "./plans.ts";
+import { next, periodOwner } from "./usage.ts";
+
+const { Plan, Assignment } = PLAN_SCHEMAS;
+
+/** One schema for all kinds, because the generated clients have no unions. */
+const values = z.object({
+  ...fields("policy"),
+  limits: Plan.shape.limits.describe("Of a plan, by the name of the policy").optional(),
+  plan: Assignment.shape.plan,
+  next: Assignment.shape.next,
+  ...grant.partial().shape,
+  used: bigInteger
+    .describe("Of a reset: the usage that counts. Of a grant: the usage that it has paid for")
+    .optional(),
+  expiresAt: z.iso.datetime().describe("Of a grant or a token").optional(),
+  blockedUntil: z.iso.datetime().describe("Of a reset").optional(),
+  forced: z.boolean().describe("Of an erasure").optional(),
+  updated: whole.describe("The number of periods that have got the policy's expiry").optional(),
+  removed: whole.describe("The number of periods that the policy's expiry has removed").optional(),
+  may: permissions.optional(),
+  tenant: z.string().describe("Of a token").optional(),
+  rateLimit: rateLimit.optional(),
+  host: z.string().describe("Of a webhook's URL, whose other parts can be secrets").optional(),
+  concurrency: whole.describe("Of a webhook").optional(),
+  retries: whole.describe("How often a webhook was told to send its parked messages").optional(),
+  previousSecretUntil: z.iso.datetime().describe("When a webhook's replaced secret stops signing").optional(),
+});
+
+const change = z.object({
+  id: whole.describe("Grows with each change. After a restore, the IDs of lost changes are used again"),
+  at: z.iso
+    .datetime()
+    .describe("The cluster time. As `--until`, it selects the state just before the change"),
+  by: z.string().nullable().describe("The name of the caller's token, or null for an anonymous caller"),
+  reason: z.string().describe("The request's `Raftally-Reason`").optional(),
+  kind: z
+    .string()
+    .describe(`One of ${CHANGE_KINDS.map((kind) => `\`${kind}\``).join(", ")}. Later releases may add kinds`),
+  policies: z.array(z.string()).describe("The policies that the change concerns"),
+  subject: z
+    .string()
+    .describe("Absent from a finished erasure, and from changes of no single subject")
+    .optional(),
+  shortened: periodOwner.shortened,
+  name: z.string().describe("Of a plan, a token or a webhook").optional(),
+  before: values.nullable(),
+  after: values.nullable(),
+  asOf: z.iso.datetime().describe("The time from which a dated assignment applies").optional(),
+  outdated: z
+    .boolean()
+    .describe(
+      "True if a later assignment had arrived first. `before` and `after` then describe the time `asOf`",
+    )
+    .optional(),
+  newPeriod: z.boolean().describe("True if the change has ended a period").optional(),
+  subjects: whole
+    .describe("The number of a plan's subjects, or of the overrides that were deleted with a policy")
+    .optional(),
+});
+
+export const CHANGE_SCHEMAS = {
+  ChangedValues: values,
+  ChangeRecord: change,
+  ChangeRecords: z.object({ changes: z.array(change).describe("Newest first"), next }),
+};
