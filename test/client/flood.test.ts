@@ -277,7 +277,7 @@ it("in an outage, fail: local serves a known subject its remaining quota, then i
   await run("a", 2);
   cluster.latencyMs = Infinity;
   expect(await run("a", 10)).toEqual({ 200: 3, 429: 7 });
-  expect(await run("b", 10)).toEqual({ 200: 5, 429: 5 });
+  expect(await run("b", 10, 3_000)).toEqual({ 200: 5, 429: 5 });
   for (let round = 0; round < 3; round++) expect(await run("a", 10)).toEqual({ 429: 10 });
   for (let window = 0; window < 2; window++) {
     await vi.advanceTimersByTimeAsync(HOUR_MS);

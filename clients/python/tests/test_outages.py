@@ -237,11 +237,15 @@ async def test_an_unknown_subject_gets_the_largest_recent_limit(
         client.update_override("api", name + plan, max=most)
     site = Site(aclient)
 
+    async def refuse(**_: Any) -> None:
+        raise Unavailable("UNREACHABLE", "down")
+
     async def count_served(*seen: str) -> int:
         for plan in seen:
             await site.get(name + plan)
         with monkeypatch.context() as outage:
             outage.setattr(Checker, "is_paused", True)
+            outage.setattr(aclient, "limit", refuse)
             return [(await site.get(f"{name}{clock.now}")).status_code for _ in range(9)].count(200)
 
     assert await count_served("pro", "free", "blocked") == 4

@@ -52,6 +52,9 @@ export class CircuitBreaker {
   #failedAtMs = 0;
   /** How long checks have failed since a request found no limit. Idle or frozen time does not count. */
   #blindMs: number | undefined;
+  /** Resolves when the latest long probe has ended. */
+  #longProbe: Promise<void> | undefined;
+  #hasLongProbeFailed = false;
 
   /**
    * @param pauseMs - the time from a failure to the next probe.
@@ -66,10 +69,19 @@ export class CircuitBreaker {
     return this.#failures >= FAILURES_MAX;
   }
 
-  /** A cluster that is only slow must get the chance to report a limit before requests are refused. */
+  /** Whether a long probe has failed in this outage. No further request then waits for one. */
+  get hasLongProbeFailed(): boolean {
+    return this.#hasLongProbeFailed;
+  }
+
+  get longTimeoutMs(): number {
+    return Math.max(this.#timeoutMs, EXTENDED_TIMEOUT_MS_MAX);
+  }
+
+  /** While requests are refused for lack of a known limit, a cluster that is only slow must get the chance to respond. */
   get timeoutMs(): number {
-    const isBlind = this.isOpen && this.#blindMs !== undefined;
-    return isBlind ? Math.max(this.#timeoutMs, EXTENDED_TIMEOUT_MS_MAX) : this.#timeoutMs;
+    const lacksLimit = this.#blindMs !== undefined || this.#hasLongProbeFailed;
+    return this.isOpen && lacksLimit ? this.longTimeoutMs : this.#timeoutMs;
   }
 
   /** Notes a request for which no limit is known, and returns whether it may still be served. */
@@ -90,6 +102,30 @@ export class CircuitBreaker {
     const gapMs = performance.now() - this.#requestedAtMs;
     this.#requestedAtMs += gapMs;
     if (gapMs < Math.min(this.#timeoutMs, this.#pauseMs)) this.#staleAtMs += gapMs;
+    if (this.#requestedAtMs > Math.max(this.#staleAtMs, this.#probeAtMs)) this.#hasLongProbeFailed = false;
+  }
+
+  /**
+   * A long probe reads a subject's own limit before a guessed limit refuses its requests. Other subjects wait for the
+   * running probe, and send their own only if the cluster has responded. Returns undefined if it has not.
+   */
+  async runLongProbe<T>(call: () => Promise<T>): Promise<T | undefined> {
+    if (this.#longProbe !== undefined) await this.#longProbe;
+    if (this.#hasLongProbeFailed) return undefined;
+    const running = call();
+    const ended = running.then(
+      () => undefined,
+      (error: unknown) => {
+        if (!isOutage(error)) return;
+        this.#hasLongProbeFailed = true;
+        this.#staleAtMs = performance.now() + STALE_PAUSES * this.#pauseMs;
+      },
+    );
+    // Cloudflare Workers may cancel the request that has started the probe, which then never ends.
+    if (!ISOLATES_REQUESTS) this.#longProbe = ended;
+    await ended;
+    if (this.#longProbe === ended) this.#longProbe = undefined;
+    return running;
   }
 
   /**
@@ -109,6 +145,8 @@ export class CircuitBreaker {
       const result = await call();
       this.#failures = isProbe ? Math.min(this.#failures, FAILURES_MAX - 1) : 0;
       this.#blindMs = undefined;
+      // In an overload, some checks succeed all the time, and each would let a flood wait for another long probe.
+      if (performance.now() >= this.overloadedUntilMs) this.#hasLongProbeFailed = false;
       return result;
     } catch (error) {
       if (!isOutage(error)) [this.#failures, this.#blindMs] = [0, undefined];

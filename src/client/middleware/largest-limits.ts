@@ -1,4 +1,4 @@
-/** The limits that subjects without a result get during an outage. The largest is used, so that no plan gets too little. */
+/** The limits that subjects without a result get during an outage. They are a guess, so the largest is used. */
 
 import { greater } from "../../base/index.ts";
 import type { LimitVerdict } from "../limiter/limit.ts";
@@ -48,7 +48,7 @@ export class LargestLimits {
     });
     const [first] = limits;
     return first && limits.length === policies.length
-      ? new Allowance({ ...first, position: 0, limits })
+      ? new Allowance({ ...first, position: 0, limits }, { lostCost: 0n })
       : undefined;
   }
 }

@@ -51,6 +51,9 @@ class Checker:
         self.largest = LargestLimits()
         # How long checks have failed since a request found no limit. Idle or frozen time does not count.
         self._blind: float | None = None
+        # True once a long probe has failed in this outage. No further request then waits for one.
+        self.has_long_probe_failed = False
+        self._long_probe: asyncio.Task[LimitResult | None] | None = None
         self._timer: asyncio.TimerHandle | threading.Timer | None = None
 
     @property
@@ -67,9 +70,13 @@ class Checker:
 
     @property
     def _usual_timeout(self) -> float:
-        """A cluster that is only slow must get the chance to report a limit before requests are refused."""
-        is_blind = self.is_open and self._blind is not None
-        return max(self._timeout, EXTENDED_TIMEOUT_SECONDS_MAX) if is_blind else self._timeout
+        """While requests are refused for lack of a known limit, a slow cluster must be able to respond."""
+        lacks_limit = self._blind is not None or self.has_long_probe_failed
+        return self._long_timeout if self.is_open and lacks_limit else self._timeout
+
+    @property
+    def _long_timeout(self) -> float:
+        return max(self._timeout, EXTENDED_TIMEOUT_SECONDS_MAX)
 
     def admits_blindly(self) -> bool:
         """Notes a request for which no limit is known, and returns whether it may still be served."""
@@ -82,6 +89,35 @@ class Checker:
         gap, self._requested_at = now - self._requested_at, now
         if gap < min(self._timeout, self._pause):
             self._stale_at += gap
+        if self.has_long_probe_failed and now > max(self._stale_at, self._probe_at):
+            self.has_long_probe_failed = False
+
+    async def run_long_probe(self, fields: dict[str, Any]) -> LimitResult | None:
+        """Reads a subject's own limit before a guessed limit refuses its requests. Returns None in an outage.
+
+        Other subjects wait for the running probe, and send their own only if the cluster has responded.
+        """
+        running = self._long_probe
+        if running and not running.done() and running.get_loop() is asyncio.get_running_loop():
+            await asyncio.wait([running])
+        if self.has_long_probe_failed:
+            return None
+        self._long_probe = self._client._spawn(self._read_limit(fields))
+        return await self._long_probe
+
+    async def _read_limit(self, fields: dict[str, Any]) -> LimitResult | None:
+        subject, limits = fields["subject"], fields["limits"]
+        try:
+            # The result does not raise the guess for other subjects, whose floods would then get this limit.
+            return await self._client.limit(
+                subject=subject, limits=limits, cost=0, dry_run=True, timeout=self._long_timeout
+            )
+        except RaftallyError as error:
+            if not is_outage(error):
+                raise
+            log.error("a rate limit check failed: %s", error)
+            self.has_long_probe_failed, self._stale_at = True, monotonic() + STALE_PAUSES * self._pause
+            return None
 
     async def check(self, fields: dict[str, Any], is_flood: Callable[[], bool]) -> LimitResult | None:
         """Returns None in an outage. If the check may have counted, `fields` gets its idempotency key."""
@@ -137,6 +173,8 @@ class Checker:
                 # A probe writes nothing, so one failed check after it opens the breaker again.
                 self._failures = min(self._failures, FAILURES_MAX - 1) if is_probe else 0
                 self._results, self._blind = self._results + 1, None
+                # In an overload, some checks succeed, and each would let a flood wait for another long probe.
+                self.has_long_probe_failed = self.has_long_probe_failed and self.is_overloaded
                 for limit, verdict in zip(fields["limits"], list_verdicts(result), strict=True):
                     self.largest.note(limit["policy"], verdict)
                 return result
