@@ -282,6 +282,25 @@ describe("raftally policy apply", () => {
     expect((await run(`policy apply ${raised}`)).out).toBe('~ override api "acme": max 500 -> 600');
   });
 
+  it("refuses a very short lateEvents for a policy with usage, as `policy set` and `update` do, unless --force is given", async () => {
+    const short = file({ tokens: { max: 5, per: "month", lateEvents: "3s" } });
+    await json("policy set tokens --max 5 --per month");
+    await json("limit tokens acme");
+    for (const line of [
+      `apply ${short}`,
+      "set tokens --max 5 --per month --late-events 3s",
+      "update tokens --late-events 3s",
+    ]) {
+      await json("policy update tokens --late-events 3d");
+      expect(await run(`policy ${line} --yes`)).toMatchObject({
+        exitCode: 1,
+        error: expect.stringContaining("--force"),
+      });
+      await json(`policy ${line} --force`);
+      expect(await json("policy get tokens")).toMatchObject([{ lateEvents: "3s" }]);
+    }
+  });
+
   it("keeps the calendar, closing and notices that the file omits, as `policy set` and `policy override` do, and removes those that are null", async () => {
     const [rule, calendar] = [
       { max: 5, per: "month" },

@@ -7,6 +7,8 @@ import type { Age, GetOptions } from "../types.ts";
 export interface EventsOptions extends GetOptions {
   /** Reads only the event with this ID. The result's `state` says whether the ID is free, held or recorded. */
   readonly event?: string;
+  /** Lists only the events with this label. A page can then be short or empty, and still have a `cursor`. */
+  readonly label?: string;
   /** Which events come first, by the time at which they were recorded; `oldest` by default. */
   readonly order?: "oldest" | "newest";
   /** The maximum number of events in the page, from 0 to 1,000; 100 by default. The totals always cover all events. */
