@@ -261,3 +261,19 @@ it("policy apply treats an override for ::2 as the stored one for ::1 (same /64)
   for (const subjects of [["::1", "::2"], ["10.0.0.0/8"]])
     expect(await apply("new", ...subjects)).toMatchObject({ exitCode: 2, out: "" });
 });
+
+it("events --label lists that label's events under one title, even if the first page has none", async () => {
+  await run("policy set tokens --max 9 --per month");
+  for (let first = 0; first < 2_500; first += 500) {
+    const label = (at: number): string => (first + at >= 2_497 ? "rare" : "usual");
+    const event = (at: number) => ({
+      policy: "tokens",
+      subject: "acme",
+      event: `e${first + at}`,
+      label: label(at),
+    });
+    await cluster.client.usage.record(Array.from({ length: 500 }, (_, at) => event(at)));
+  }
+  const lines = (await out("events tokens:acme:2030-03 --label rare --limit 2")).split("\n");
+  expect(lines.slice(2).map((line) => line.split(" ")[0])).toEqual(["event", "e2497", "e2498"]);
+});

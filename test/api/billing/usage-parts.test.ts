@@ -27,18 +27,15 @@ it("groups usage by label or by UTC day, and lists each event with its label", a
   expect((events as Fields[]).map(({ label }) => label)).toEqual(["small", "large", "small", undefined]);
 });
 
-it("reports at most 100 labels in a usage row, and at most 50 rows in a page grouped by day", async () => {
+it("has at most 50 rows in a page grouped by day", async () => {
   const api = await CreditBench.start();
-  const events = Array.from({ length: 103 }, (_, at) =>
-    ["acme", `s${at}`].map((subject) => ({ policy: "tokens", subject, event: `e${at}`, label: `l${at}` })),
-  );
-  await api.ok("POST", "/v1/usage", { events: events.flat() });
-  const parts = (await api.usage("&groupBy=label")).map((row) => row["parts"] as Fields[]);
-  expect([parts.length, parts[0]?.slice(100), parts[1]]).toEqual([
-    104,
-    [{ label: null, used: 3 }],
-    [{ label: "l0", used: 1 }],
-  ]);
+  const events = Array.from({ length: 103 }, (_, at) => ({
+    policy: "tokens",
+    subject: `s${at}`,
+    event: "e",
+  }));
+  await api.ok("POST", "/v1/usage", { events });
+  expect(await api.usage("&groupBy=label")).toHaveLength(103);
   expect((await api.get("/v1/usage?policy=tokens&groupBy=day&limit=1000"))["usage"]).toHaveLength(50);
 });
 

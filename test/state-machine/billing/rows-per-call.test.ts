@@ -9,7 +9,6 @@ import {
   decodePayload,
   EMPTY_TOTALS,
   encodePayload,
-  LABELS_MAX,
   LIMITS,
   type Operation,
   type Outcome,
@@ -164,11 +163,11 @@ describe("a usage event with a label, by which a period's usage is subtotaled", 
         const label = `${prng.pick(["", '"] ü\\'])}${prng.between(0, at >> 2)}`;
         const cost = prng.pick([1n, 0n, -7n, 2n ** 53n + 1n]);
         node.apply(usage(`${at}`, label, cost));
-        if (expected.has(label) || expected.size < LABELS_MAX)
+        if (expected.has(label) || expected.size < 100)
           expected.set(label, (expected.get(label) ?? 0n) + cost);
         if (prng.chance(0.05)) node.restart();
       }
-      expect(expected.size).toBe(LABELS_MAX);
+      expect(expected.size).toBe(100);
       expect(node.table.eventLog.subtotals(KEY, "label")).toEqual(expected);
       expect(node.table.eventLog.subtotals(KEY, "day").size).toBe(1);
       // Release 0.5.0 cannot read a chain that has labels.

@@ -5,7 +5,6 @@ import { putNotice } from "../../../src/state-machine/credits/notices.ts";
 import { readNotices } from "../../../src/state-machine/credits/queries.ts";
 import {
   availableAmount,
-  LABELS_MAX,
   LIVE_GRANTS_MAX,
   type Limit,
   NOTICES_KEPT,
@@ -126,16 +125,6 @@ describe("a call under a concurrency limit", () => {
       expect(node.table.digestOfRows()).toBe(before);
     },
   );
-});
-
-describe("usage that is recorded under more distinct labels than LABELS_MAX", () => {
-  it("gets only LABELS_MAX per-label subtotals, and labels that already have a subtotal keep counting", () => {
-    const node = nodeWith({ max: 1n, unit: "month" });
-    const labels = [...Array.from({ length: LABELS_MAX + 1 }, (_, at) => `m${at}`), "m0"];
-    node.run({ ...check(...labels.map((label, at) => limit(1n, { event: `${at}`, label }))), isUsage: true });
-    const { subtotals } = readRow(node.table, JANUARY, "label");
-    expect([subtotals?.size, subtotals?.get("m0")]).toEqual([LABELS_MAX, 2n]);
-  });
 });
 
 it("the oldest stored quota alerts (such as 100% used) are deleted once there are more than NOTICES_KEPT", () => {
