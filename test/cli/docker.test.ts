@@ -1,18 +1,20 @@
 /** Checks the Dockerfile and docker-compose.yml against the program's options, without a container engine. */
 
 import { spawnSync } from "node:child_process";
-import { existsSync, globSync, readFileSync } from "node:fs";
+import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
-import { dirname } from "node:path";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { describe, expect, it } from "vitest";
-import { NODE_FLAGS } from "../../src/base/index.ts";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { defined, NODE_FLAGS } from "../../src/base/index.ts";
 import { healthCommand } from "../../src/cli/cluster/diagnostics.ts";
 import { serveCommand } from "../../src/cli/cluster/nodes.ts";
 import { OPTIONS, parseCommandLine } from "../../src/cli/index.ts";
 import { strayVariables } from "../../src/cli/run.ts";
 import { type ServeConfig, serveConfig } from "../../src/cli/serve/serve-config.ts";
-import type { Command, ParsedBy } from "../../src/cli/shared/command.ts";
+import { type Command, type ParsedBy, UsageError } from "../../src/cli/shared/command.ts";
+import { COMPOSE_SECRET } from "../../src/cli/shared/secret.ts";
 import type { SERVE_OPTIONS } from "../../src/cli/shared/serve-options.ts";
 import { parseAs } from "./arguments.ts";
 import { readCompose, type Service } from "./compose.ts";
@@ -253,6 +255,35 @@ describe("docker-compose.yml", () => {
   });
 });
 
+describe("the service secret", () => {
+  const CURRENT = "current-0123456789";
+
+  it.for([
+    ["", true],
+    ["0123456789abcdef", true],
+    [`${COMPOSE_SECRET}-x7Kp`, true],
+    ["0123456789abcde", false],
+    [" 0123456789abcde\n", false],
+    [" ", false],
+    [COMPOSE_SECRET, false],
+    [`"${COMPOSE_SECRET}"\r`, false],
+  ] as const)("with RAFTALLY_SECRET=%j, leaves a secret that nodes accept", ([given, isAccepted]) => {
+    const folder = mkdtempSync(join(tmpdir(), "raftally-secret-"));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const secretFile = join(folder, "secret");
+    writeFileSync(secretFile, CURRENT);
+    const script = secretService?.command?.[0]?.replaceAll('"/secret', `"${folder}`) ?? "";
+    const { status } = spawnSync(process.execPath, ["--eval", script], { env: { RAFTALLY_SECRET: given } });
+    expect(status).toBe(isAccepted ? 0 : 2);
+    const { values } = parsedOf(defined(nodes["n1"], "test: n1 is a service"));
+    const readAsNode = (): string => serveConfig({ ...values, secretFile }).secret;
+    expect(readAsNode()).toBe((isAccepted && given) || CURRENT);
+    if (isAccepted) return;
+    writeFileSync(secretFile, given);
+    expect(readAsNode).toThrow(UsageError);
+  });
+});
+
 describe("the manual's upgrade with Compose", () => {
   const [, recipe] =
     /### Upgrade with Compose.*?```sh\n(.*?)```/s.exec(read("docs/operations/install.md")) ?? [];
@@ -273,13 +304,20 @@ describe("the manual's upgrade with Compose", () => {
       const check = `http://${ports?.[0]?.replace(/:4000$/, "")}/readyz`;
       return [`compose up --detach --no-deps ${name}`, check, check];
     });
-    expect(upgrade()).toEqual(["compose build", "compose run --rm secret", ...calls]);
+    expect(upgrade()).toEqual([
+      "compose build",
+      "compose run --rm secret",
+      "compose up --no-start secret",
+      ...calls,
+    ]);
   });
 
-  it.each(["compose build", "compose run --rm secret", "compose up --detach --no-deps n2"])(
-    "stops if docker %s fails",
-    (failing) => {
-      expect(upgrade(failing).at(-1)).toBe(failing);
-    },
-  );
+  it.each([
+    "compose build",
+    "compose run --rm secret",
+    "compose up --no-start secret",
+    "compose up --detach --no-deps n2",
+  ])("stops if docker %s fails", (failing) => {
+    expect(upgrade(failing).at(-1)).toBe(failing);
+  });
 });
