@@ -219,8 +219,9 @@ export class ProcessCluster implements Target {
 
   #fullLaunch(id: string): Launch & Required<Pick<Launch, "flags">> {
     const listen = this.#addresses.get(id)?.listen.replace(/\d+$/, String(this.#redisPorts.get(id)));
-    // Not a flag: older versions would refuse it.
-    const base = mergedLaunch({ env: { RAFTALLY_LISTEN_REDIS: listen ?? "off" } }, this.#network.launch(id));
+    // Not flags: older versions would refuse them. Most callers send no token, even to nodes with a secret.
+    const env = { RAFTALLY_LISTEN_REDIS: listen ?? "off", RAFTALLY_ANONYMOUS_FROM: "loopback" };
+    const base = mergedLaunch({ env }, this.#network.launch(id));
     return { flags: [], ...mergedLaunch(base, this.#launch(id, this.directory)) };
   }
 

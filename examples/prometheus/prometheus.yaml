@@ -13,8 +13,8 @@ scrape_configs:
     # For nodes with a certificate:
     #scheme: https
     #tls_config: { ca_file: ca.pem }
-    # Prometheus needs an API token if it runs on another machine than a node, or if the cluster requires tokens. Put any
-    # valid token into this file. To see the names of policies, it must read every key.
+    # A production cluster needs an API token. Put any valid token into this file. To see the names of policies, it must
+    # read every key.
     #authorization: { credentials_file: prometheus.token }
     static_configs:
       - targets: ["127.0.0.1:4000", "127.0.0.1:4001", "127.0.0.1:4002"]

@@ -4,6 +4,7 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { BILLING_RECORD_VERSION } from "../base/index.ts";
 import { type Configuration, type Member, memberOf, type NodeId } from "../raft/index.ts";
 import type { DataDirectory, JoiningDirectory } from "../store/index.ts";
 import {
@@ -52,7 +53,12 @@ export async function joinCluster(parts: JoinParts): Promise<DataDirectory> {
   for (;;) {
     const outcome = await requestRound(parts);
     if (parts.signal.aborted) throw new Error("stopped before it had joined");
-    if (outcome.kind === "member") return await parts.directory.joined(outcome.clusterId, outcome.members);
+    if (outcome.kind === "member") {
+      const directory = await parts.directory.joined(outcome.clusterId, outcome.members);
+      // The node may replay entries of older versions first. A restart at that point must not count as an upgrade.
+      if (outcome.isUpgraded) await directory.recordClusterVersion(BILLING_RECORD_VERSION);
+      return directory;
+    }
     if (outcome.kind === "refused") throw refusal(parts.self, outcome);
     if (outcome.detail !== loggedDetail) {
       loggedDetail = outcome.detail;
@@ -114,6 +120,8 @@ interface JoinHandlerOptions {
     readonly configuration: Configuration;
     readonly leader: NodeId | undefined;
   };
+  /** See `JoinReply`. */
+  readonly isUpgraded: () => boolean;
   readonly change: (request: MembershipRequest) => Promise<MembershipResult>;
 }
 
@@ -155,7 +163,7 @@ export class JoinHandler {
     }
     const { members, removed } = this.#options.known().committedConfiguration;
     const member = members.find((one) => one.id === id);
-    if (member?.incarnation === incarnation) return { kind: "member", clusterId: own, members };
+    if (member?.incarnation === incarnation) return this.#admit(members);
     const gone = removed.find((one) => one.id === id);
     if (gone?.incarnation === incarnation) {
       return { kind: "refused", code: "removed", detail: removedMessage(id) };
@@ -168,16 +176,17 @@ export class JoinHandler {
     return { kind: "refused", code: "idUsed", detail };
   }
 
+  #admit(members: readonly Member[]): JoinReply {
+    const { clusterId, isUpgraded } = this.#options;
+    return { kind: "member", clusterId, members, ...(isUpgraded() && { isUpgraded: true }) };
+  }
+
   async #add({ id, incarnation, peer, api }: JoinRequest): Promise<JoinReply> {
     const member: Member = { id, incarnation, peer, api };
     const result = await this.#options.change({ kind: "add", member });
     switch (result.kind) {
       case "changed":
-        return {
-          kind: "member",
-          clusterId: this.#options.clusterId,
-          members: result.configuration.members,
-        };
+        return this.#admit(result.configuration.members);
       case "redirect":
         return redirect(this.#options.known().configuration, result.leader);
       case "failed":

@@ -113,8 +113,14 @@ export type JoinRefusal = "idUsed" | "removed" | "version" | "cluster" | "malfor
 export type JoinReply =
   /**
    * The committed configuration includes the node. `members` lists all members, including the node.
+   * `isUpgraded` is set if the cluster has reached version 12, or was founded by a release that has it.
    */
-  | { readonly kind: "member"; readonly clusterId: string; readonly members: readonly Member[] }
+  | {
+      readonly kind: "member";
+      readonly clusterId: string;
+      readonly members: readonly Member[];
+      readonly isUpgraded?: true;
+    }
   /**
    * Retry later: there is no known leader, a membership change is in progress, or the node has not
    * been added yet.

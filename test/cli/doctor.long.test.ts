@@ -350,13 +350,23 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
   });
 
   it.each([
-    ["loopback", "http://10.0.0.1:4000", []],
+    ["loopback", "http://10.0.0.1:4000", ["open-access"]],
+    ["loopback", undefined, []],
     ["network", "http://10.0.0.1:4000", ["open-access"]],
     ["network", undefined, []],
     ["anywhere", undefined, ["open-access"]],
   ])("with --anonymous-from %s and the remote URL %s, reports %j", async (anonymousFrom, apiUrl, codes) => {
     const status = { accessRequired: false, anonymousFrom, ...(apiUrl && { apiUrl }) };
     expect((await doctor(await cluster(with_("n1", { status })))).codes).toEqual(codes);
+  });
+
+  it("warns of proxies if a node with a secret trusts loopback, except in a local cluster", async () => {
+    const status = { accessRequired: false, anonymousFrom: "loopback", hasSecret: true };
+    const report = await doctor(await cluster(with_("n1", { status })));
+    expect(report).toMatchObject({ exitCode: 0, codes: ["open-access"] });
+    expect(report.what("open-access")).toBeMessage("open-access on loopback", "n1");
+    const local = { status: { ...status, clusterId: "local-0123456789abcdef" } };
+    expect((await doctor(await cluster(WELL.map((node) => ({ ...node, ...local }))))).codes).toEqual([]);
   });
 
   it("prints a note, but exits with 0, if a cluster has a non-loopback address and requires no token", async () => {

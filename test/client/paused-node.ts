@@ -49,7 +49,7 @@ export async function startPausedNode(beforeBackup?: (url: string) => Promise<vo
   ];
   await operate("restore", file, ...flags);
   const node = startProgram(["serve", ...flags, "--listen-redis", "off"], {
-    env: { RAFTALLY_SECRET: SECRET },
+    env: { RAFTALLY_SECRET: SECRET, RAFTALLY_ANONYMOUS_FROM: "loopback" },
   });
   onTestFinished(async () => {
     node.child.kill("SIGKILL");

@@ -20,7 +20,7 @@ async function signIn(page: Page, token: string): Promise<void> {
   await page.keyboard.press("Enter");
 }
 
-it.for(["loopback", "network", "anywhere"] as const)(
+it.for(["nowhere", "loopback", "network", "anywhere"] as const)(
   "follows --anonymous-from %s in the sign-in, the warning and the list of tokens",
   LONG,
   async (from, context) => {
@@ -29,14 +29,23 @@ it.for(["loopback", "network", "anywhere"] as const)(
     onTestFinished(() => node.stop());
     const local = (await stage.open("about:blank")).page;
     // Tests listen only on loopback, so this stands in for a node on 0.0.0.0.
-    await local.route("**/v1/control", (route) => route.fulfill({ json: { beyondLoopback: true } }));
-    await local.goto(node.url);
+    if (from !== "nowhere")
+      await local.route("**/v1/control", (route) => route.fulfill({ json: { beyondLoopback: true } }));
+    // Chromium resolves this name to the loopback address.
+    await local.goto(node.url.replace("127.0.0.1", "counters.localhost"));
+    if (from === "nowhere") {
+      expect(await awaitText(local.locator("#access-advice"))).toBe(adviseStranger(from));
+      await signIn(local, node.token);
+    }
     await verdict(local, /1 of 1 node/);
     await local.getByRole("link", { name: "Operations" }).waitFor();
-    expect(await local.locator("#access").getByRole("note").isVisible()).toBe(from !== "loopback");
+    expect(await local.locator("#access").getByRole("note").isVisible()).toBe(
+      from === "network" || from === "anywhere",
+    );
 
-    // Chromium resolves this name to the loopback address.
-    const { page } = await stage.open(`${node.url.replace("127.0.0.1", "counters.localhost")}/operations`);
+    const { page } = await stage.open("about:blank");
+    await page.setExtraHTTPHeaders({ "X-Real-IP": "192.0.2.1" });
+    await page.goto(`${node.url}/operations`);
     if (from === "anywhere") await page.getByRole("button", { name: "Sign in" }).click();
     else expect(await awaitText(page.locator("#access-advice"))).toBe(adviseStranger(from));
     expect(await violations(page)).toEqual([]);

@@ -1,22 +1,59 @@
-/** Upgrades a cluster of 1.1.0 that serves other machines without a token. */
+/** Upgrades clusters of 2.0.0 whose nodes have a secret, and serve local clients without a token. */
 
+import { join } from "node:path";
 import { expect, it, onTestFinished, type TestContext } from "vitest";
-import type { Launch, ProcessCluster } from "../../chaos/index.ts";
+import {
+  freePorts,
+  type Launch,
+  mergedLaunch,
+  ProcessCluster,
+  type Running,
+  startProgram,
+} from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
+import { contentsOf } from "../store/backup-source.ts";
 import { requires } from "../support/capability.ts";
-import { RELEASE_1_1 } from "../support/released.ts";
+import { RELEASE_2_0 } from "../support/released.ts";
+import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
-import { expectEqualStates, NODES, operator, programOf, untilVersion } from "./mixed-cluster.ts";
-import { startOnPrivateNetwork } from "./private-network.ts";
+import {
+  expectEqualStates,
+  NODES,
+  OPERATOR,
+  operator,
+  programOf,
+  SECRET,
+  untilVersion,
+} from "./mixed-cluster.ts";
+import { DEFAULTS } from "./private-network.ts";
 
 const LONG = { timeout: 600_000 };
 
-async function startRelease(context: TestContext) {
+function anonymousFrom(value: string): Launch {
+  return { env: { RAFTALLY_ANONYMOUS_FROM: value } };
+}
+
+/** @param launches - by node, and read at each start. A node without an entry runs this release with its defaults. */
+async function start(
+  launches: ReadonlyMap<string, Launch>,
+  size: number = NODES.length,
+): Promise<ProcessCluster> {
+  const cluster = await ProcessCluster.start({
+    size,
+    flags: LONG_TIMEOUTS,
+    launch: (id) => mergedLaunch(DEFAULTS, launches.get(id) ?? {}),
+  });
+  onTestFinished(() => cluster.stop());
+  return cluster;
+}
+
+async function startRelease(context: TestContext, size: number = NODES.length) {
   requires(context, "history");
-  const released: Launch = { program: programOf(RELEASE_1_1) };
-  const launches = new Map(NODES.map((id) => [id, released]));
-  const cluster = await startOnPrivateNetwork(context, { launch: (id) => launches.get(id) ?? {} });
-  await untilVersion(cluster, RELEASE_1_1.clusterVersion);
+  const released: Launch = { program: programOf(RELEASE_2_0), flags: size === 1 ? ["--new-cluster"] : [] };
+  const ids = NODES.slice(0, size);
+  const launches = new Map(ids.map((id) => [id, released]));
+  const cluster = await start(launches, size);
+  await untilVersion(cluster, RELEASE_2_0.clusterVersion, ids);
   const replace = async (id: string, launch: Launch): Promise<void> => {
     if (cluster.isRunning(id)) expect(await cluster.terminate(id)).toBe(0);
     launches.set(id, launch);
@@ -65,19 +102,22 @@ async function readAnonymously(cluster: ProcessCluster, id: string): Promise<num
 }
 
 it(
-  "without the upgrade step the first node exits with 2 and can be rolled back, and with the variable no call fails",
+  "without the upgrade step the first node exits with 2, changes no file and can be rolled back, and with the variable no call fails",
   LONG,
   async (context) => {
     const { cluster, released, replace } = await startRelease(context);
     const load = startLoad(cluster);
     await load.advance("n1");
+    await cluster.terminate("n1");
+    const before = contentsOf(cluster.data("n1"));
     await replace("n1", {});
     expect(await cluster.ended("n1")).toMatchObject({ exitCode: 2 });
+    expect(contentsOf(cluster.data("n1"))).toEqual(before);
     await replace("n1", released);
     await load.advance("n1");
 
     for (const id of NODES) {
-      await replace(id, { env: { RAFTALLY_ANONYMOUS_FROM: "anywhere" } });
+      await replace(id, anonymousFrom("loopback"));
       await load.advance(id);
     }
     await untilVersion(cluster, NEWEST_VERSION);
@@ -88,7 +128,7 @@ it(
 );
 
 it(
-  "a cluster that requires tokens is upgraded without the variable, and no call fails",
+  "a cluster that requires tokens is upgraded without the variable, each node restarts in between, and no call fails",
   LONG,
   async (context) => {
     const { cluster, replace } = await startRelease(context);
@@ -101,6 +141,9 @@ it(
       await replace(id, {});
       await load.advance(id);
       expect(await readAnonymously(cluster, id)).toBe(401);
+      await cluster.kill(id);
+      await replace(id, {});
+      await load.advance(id);
     }
     await untilVersion(cluster, NEWEST_VERSION);
     await load.stop();
@@ -108,37 +151,128 @@ it(
   },
 );
 
-it("a member that joined an open cluster of 1.1.0 exits with 2 too", LONG, async (context) => {
-  requires(context, "history");
-  let launch: Launch = { program: programOf(RELEASE_1_1) };
-  const cluster = await startOnPrivateNetwork(context, {
-    size: 1,
-    flags: [],
-    launch: (id) => ({ ...launch, flags: id === "n1" ? ["--new-cluster"] : [] }),
-  });
-  await untilVersion(cluster, RELEASE_1_1.clusterVersion, ["n1"]);
-  await cluster.addNode("n2", "learner");
-  await cluster.terminate("n2");
-  launch = {};
-  cluster.spawn("n2");
-  expect(await cluster.ended("n2")).toMatchObject({ exitCode: 2 });
+async function readVoters(cluster: ProcessCluster): Promise<readonly string[]> {
+  const { members } = await operator(cluster).members();
+  return members.filter(({ role }) => role === "voter").map(({ id }) => id);
+}
+
+it(
+  "a new node that joins an open cluster exits with 2 before it votes, until it has the variable",
+  LONG,
+  async (context) => {
+    const { cluster, replace } = await startRelease(context, 1);
+    // The node may be ready for an instant.
+    await cluster.addNode("n2").catch(() => undefined);
+    expect(await cluster.ended("n2")).toMatchObject({ exitCode: 2 });
+    expect(await readVoters(cluster)).toEqual(["n1"]);
+    await cluster.clientOf("n1").increment("visits");
+
+    await replace("n2", anonymousFrom("loopback"));
+    await cluster.ready("n2");
+    expect(await readAnonymously(cluster, "n2")).toBe(200);
+  },
+);
+
+it(
+  "a new node becomes a voter of an older cluster that requires tokens, and restarts",
+  LONG,
+  async (context) => {
+    const { cluster, replace } = await startRelease(context, 1);
+    await operator(cluster).setAccess({});
+    await cluster.addNode("n2");
+    await until(async () => (await readVoters(cluster)).includes("n2"), "n2 votes");
+    await replace("n2", {});
+    await cluster.ready("n2");
+    await operator(cluster).increment("visits");
+    expect(cluster.crashes).toEqual([]);
+  },
+);
+
+it("a node exits with 2 if access was opened while it was down", LONG, async (context) => {
+  const { cluster, replace } = await startRelease(context);
+  await operator(cluster).setAccess({});
+  await until(async () => (await readAnonymously(cluster, "n3")) === 401, "n3 refuses");
+  await cluster.terminate("n3");
+  await operator(cluster).setAccess("everything");
+  await replace("n3", {});
+  expect(await cluster.ended("n3")).toMatchObject({ exitCode: 2 });
 });
 
 it(
-  "a new cluster restarts without the variable, including a member that joined later",
+  "a restored backup of an open cluster needs the variable for its first start only",
   LONG,
   async (context) => {
-    const cluster = await startOnPrivateNetwork(context, { size: 2 });
-    await operator(cluster).increment("visits");
-    await cluster.addNode("n3");
-    await cluster.kill(...NODES);
-    await cluster.startAll();
-    await untilVersion(cluster, NEWEST_VERSION);
-    for (const id of NODES) {
-      expect(await cluster.terminate(id)).toBe(0);
-      await cluster.startNode(id);
-      expect(await readAnonymously(cluster, id)).toBe(401);
-    }
+    const { cluster } = await startRelease(context, 1);
+    await cluster.clientOf("n1").increment("visits");
+    const { url } = cluster.node("n1");
+    const file = join(cluster.directory, "counts.backup");
+    await cluster.run("backup", file, "--url", url, "--secret", SECRET);
+    await cluster.terminate("n1");
+    const data = join(cluster.directory, "restored");
+    const [peerPort] = await freePorts(1);
+    const node = [
+      "--id",
+      "r1",
+      "--cluster-id",
+      "restored",
+      "--data",
+      data,
+      "--listen",
+      new URL(url).host,
+      "--listen-peer",
+      `127.0.0.1:${peerPort}`,
+    ];
+    await cluster.run("restore", file, ...node, "--resume");
+    const serve = (...flags: readonly string[]): Running => {
+      const running = startProgram(["serve", ...node, "--listen-redis", "off", "--secret", SECRET, ...flags]);
+      onTestFinished(async () => {
+        running.child.kill("SIGKILL");
+        await running.ended;
+      });
+      return running;
+    };
+    expect(await serve().ended).toMatchObject({ exitCode: 2 });
+
+    const first = serve("--anonymous-from", "nowhere");
     expect((await operator(cluster).get("visits"))?.value).toBe(1n);
+    await untilVersion(cluster, NEWEST_VERSION, ["n1"]);
+    first.child.kill("SIGTERM");
+    await first.ended;
+    serve();
+    expect((await operator(cluster).increment("visits")).value).toBe(2n);
   },
 );
+
+it(
+  "a new cluster that is still below version 12 restarts without the variable, including a member that joined it",
+  LONG,
+  async (context) => {
+    requires(context, "history");
+    // The member of 2.0.0 holds the cluster at its version. It is stopped, so a node of this release admits n4.
+    const cluster = await start(new Map([["n3", { program: programOf(RELEASE_2_0) }]]));
+    await untilVersion(cluster, RELEASE_2_0.clusterVersion);
+    await cluster.terminate("n3");
+    await operator(cluster).increment("visits");
+    await cluster.addNode("n4", "learner");
+    await untilVersion(cluster, RELEASE_2_0.clusterVersion, ["n4"]);
+    const ids = ["n1", "n2", "n4"];
+    for (const id of ids) await cluster.terminate(id);
+    await Promise.all(ids.map((id) => cluster.startNode(id)));
+    for (const id of ids) {
+      expect(await readAnonymously(cluster, id)).toBe(401);
+      expect((await cluster.clientOf(id, { token: OPERATOR }).get("visits"))?.value).toBe(1n);
+    }
+    expect(cluster.crashes).toEqual([]);
+  },
+);
+
+it("a new cluster restarts without the variable, including a member that joined later", LONG, async () => {
+  const cluster = await start(new Map(), 2);
+  await operator(cluster).increment("visits");
+  await cluster.addNode("n3");
+  await cluster.kill(...NODES);
+  await cluster.startAll();
+  await untilVersion(cluster, NEWEST_VERSION);
+  for (const id of NODES) expect(await readAnonymously(cluster, id)).toBe(401);
+  expect((await operator(cluster).get("visits"))?.value).toBe(1n);
+});

@@ -13,7 +13,7 @@ import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { SECRET } from "./mixed-cluster.ts";
 
 /** An empty variable counts as unset, so the nodes run with the default of `--anonymous-from`. */
-const DEFAULTS: Launch = { env: { RAFTALLY_SECRET: SECRET, RAFTALLY_ANONYMOUS_FROM: "" } };
+export const DEFAULTS: Launch = { env: { RAFTALLY_SECRET: SECRET, RAFTALLY_ANONYMOUS_FROM: "" } };
 
 export async function startOnPrivateNetwork(
   context: TestContext,

@@ -42,6 +42,7 @@ async function answer(
 ): Promise<{ answer: JoinReply; changes: MembershipRequest[] }> {
   const changes: MembershipRequest[] = [];
   const handler = new JoinHandler({
+    isUpgraded: () => false,
     clusterId: "counters",
     self: ONE,
     known: () => ({ committedConfiguration: CONFIGURATION, configuration: CONFIGURATION, leader }),

@@ -110,7 +110,9 @@ export async function startHiddenNodes({
     const argv = ["serve", ...Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value])];
     if (size === 1) argv.push("--new-cluster");
     if (tls) argv.push("--tls-only=false");
-    const process = startProgram(argv, { env: { RAFTALLY_SECRET: SECRET } });
+    const process = startProgram(argv, {
+      env: { RAFTALLY_SECRET: SECRET, RAFTALLY_ANONYMOUS_FROM: "loopback" },
+    });
     return { id, url: `http://${address(0, index)}`, redisPort: ports[3 * size + index] ?? 0, process };
   });
   onTestFinished(async () => {

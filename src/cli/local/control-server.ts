@@ -36,6 +36,7 @@ import {
   STATUS_CODES,
 } from "node:http";
 import type { AddressInfo } from "node:net";
+import { withoutLocalhostSubdomain } from "../../base/index.ts";
 import { StartRefusal, systemReason } from "../shared/index.ts";
 import { ACTIONS, type Action, type Chaos, type LocalResult } from "./chaos.ts";
 
@@ -132,7 +133,7 @@ export class ControlServer {
     const { origin } = incoming.headers;
     response.setHeader("Vary", "Origin");
     if (origin !== undefined) {
-      if (!this.#origins.has(origin)) {
+      if (!this.#origins.has(withoutLocalhostSubdomain(origin))) {
         const detail = `Pages of ${origin} may not control this cluster: only its own dashboard may.`;
         return refuse(response, 403, detail);
       }
@@ -268,7 +269,7 @@ function listensAt(server: Server, port: number): Promise<boolean> {
 }
 
 function isHere(host: string | undefined): boolean {
-  return /^(?:127\.0\.0\.1|localhost|\[::1\])(?::[0-9]{1,5})?$/.test(host ?? "");
+  return /^(?:127\.0\.0\.1|localhost|\[::1\])(?::[0-9]{1,5})?$/.test(withoutLocalhostSubdomain(host ?? ""));
 }
 
 function allow(response: ServerResponse, origin: string): void {

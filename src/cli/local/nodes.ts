@@ -160,7 +160,7 @@ export class LocalNodes {
 
   #make(member: MemberAddress, position: number): LocalNode {
     const { values, print, env, detours } = this.#options;
-    const { data, anonymousFrom, writes, badges, allowOrigin, rateLimit } = values;
+    const { data, anonymousFrom = "loopback", writes, badges, allowOrigin, rateLimit } = values;
     const { id, peer, api } = member;
     const { clusterId, secret, founding, newcomers, members } = this.#plan;
     const newcomer = newcomers.find((each) => each.id === id);
@@ -178,7 +178,7 @@ export class LocalNodes {
         ...(newcomer === undefined ? ["--members", formatMembers(members)] : joiningArgs(member, members)),
         ...["--listen", new URL(api).host, "--listen-peer", peer, "--data", join(data, id)],
         ...(dial === undefined ? [] : ["--dial", dial]),
-        ...(anonymousFrom === undefined ? [] : ["--anonymous-from", anonymousFrom]),
+        ...["--anonymous-from", anonymousFrom],
         ...["--writes", writes],
         ...(badges ? ["--badges"] : []),
         ...(allowOrigin === undefined ? [] : ["--allow-origin", allowOrigin.join(",")]),

@@ -262,29 +262,64 @@ function formatOffset(aheadMs: number): string {
  */
 const CERTIFICATE_DAYS_MIN = 14;
 
+const REQUIRE_TOKENS =
+  "Create API tokens for your applications (raftally token create), then run raftally access require.";
+
 /**
  * Reports that a node accepts requests of other machines without a token. Only one such node is reported, because
  * the access setting applies to the whole cluster.
  */
 function openAccess(nodes: readonly RespondingNode[]): readonly Finding[] {
   const exposed = nodes.find(({ status }) => isOpenToOthers(status));
-  if (exposed === undefined) return [];
+  if (exposed === undefined) return trustedLoopback(nodes);
   return [
     {
       code: "open-access",
       severity: "note",
       about: exposed.status.id,
       what: `Tokens are not required: anyone who can reach ${exposed.status.apiUrl} can read and change every counter.`,
-      todo: "Create API tokens for your applications (raftally token create), then run raftally access require.",
+      todo: REQUIRE_TOKENS,
       section: "Ask the doctor",
     },
   ];
 }
 
+function trustedLoopback(nodes: readonly RespondingNode[]): readonly Finding[] {
+  const trusting = nodes.find(
+    ({ status }) =>
+      status.accessRequired === false && status.anonymousFrom === "loopback" && isProduction(status),
+  );
+  if (trusting === undefined) return [];
+  const { id } = trusting.status;
+  return [
+    {
+      code: "open-access",
+      severity: "note",
+      about: id,
+      what:
+        `${id} serves local clients without a token (--anonymous-from loopback). That is unsafe behind a proxy or a sidecar ` +
+        "on its machine, whose clients can then read and change every counter.",
+      todo: REQUIRE_TOKENS,
+      section: "Ask the doctor",
+    },
+  ];
+}
+
+/** `raftally cluster` and `raftally dev` have a secret too, but generate their cluster IDs. */
+function isProduction(status: StatusReport): boolean {
+  const isGenerated = /^(?:local-[\da-f]{16}|dev-[\da-f]{8})$/.test(status.clusterId ?? "");
+  return !isGenerated && (status.hasSecret === true || !hasLoopbackUrl(status));
+}
+
+function hasLoopbackUrl({ apiUrl = "" }: StatusReport): boolean {
+  return URL.canParse(apiUrl) && isLoopback(new URL(apiUrl).hostname);
+}
+
 /** With `anywhere`, even a node on a loopback address serves other machines, through a proxy or DNS rebinding. */
-export function isOpenToOthers({ accessRequired, anonymousFrom, apiUrl = "" }: StatusReport): boolean {
+export function isOpenToOthers(status: StatusReport): boolean {
+  const { accessRequired, anonymousFrom } = status;
   if (accessRequired !== false || anonymousFrom === "loopback") return false;
-  return anonymousFrom === "anywhere" || !(URL.canParse(apiUrl) && isLoopback(new URL(apiUrl).hostname));
+  return anonymousFrom === "anywhere" || !hasLoopbackUrl(status);
 }
 
 function certificates({ status: { id }, certificateMs }: RespondingNode): readonly Finding[] {

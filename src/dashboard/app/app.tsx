@@ -15,7 +15,7 @@ import { View } from "./view.tsx";
 export function App(): VNode {
   const route = useRoute();
   const { state, refused, tokenExpired, lockedOut, statusDenied, beyondLoopback } = useAccess();
-  const isExposed = useAnonymousFrom() !== "loopback" && beyondLoopback;
+  const isExposed = ["network", "anywhere"].includes(useAnonymousFrom()) && beyondLoopback;
   const [isFormRequested, setFormRequested] = useState(false);
   const isSignedIn = state === "signedIn";
   const permissions = usePermissions();

@@ -37,7 +37,9 @@ const INCLUDED_IN: Readonly<Record<Permission, readonly Permission[]>> = {
 export function useAnonymousFrom(): AnonymousFrom {
   return useCluster(({ nodes }) => {
     const values = nodes.map(({ report }) => report && (report.anonymousFrom ?? "anywhere"));
-    return (["anywhere", "network"] as const).find((value) => values.includes(value)) ?? "loopback";
+    return (
+      (["anywhere", "network", "loopback"] as const).find((value) => values.includes(value)) ?? "nowhere"
+    );
   });
 }
 

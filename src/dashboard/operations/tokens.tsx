@@ -163,7 +163,7 @@ function Grants({ may }: { readonly may: Rights }): VNode {
   );
 }
 
-const ANONYMOUS_CLIENTS: Readonly<Record<AnonymousFrom, string>> = {
+const ANONYMOUS_CLIENTS: Readonly<Record<Exclude<AnonymousFrom, "nowhere">, string>> = {
   loopback: "Clients on a node's own machine",
   network: "Clients that connect directly, by IP address or by a host name without a dot,",
   anywhere: "All clients",
@@ -173,15 +173,19 @@ function Anonymous({ anyone }: { readonly anyone: Anyone }): VNode {
   const from = useAnonymousFrom();
   return (
     <p class="faint small">
-      {anyone === "everything" ? (
+      {anyone !== "everything" ? (
+        <>
+          Permissions without a token: <Grants may={anyone} />.
+        </>
+      ) : from === "nowhere" ? (
+        <>
+          Every client needs a token (<code>--anonymous-from nowhere</code>).
+        </>
+      ) : (
         <>
           {ANONYMOUS_CLIENTS[from]} may read and change every counter without a token (
           <code>--anonymous-from {from}</code>). To require tokens of everybody, run{" "}
           <code>raftally access require</code>.
-        </>
-      ) : (
-        <>
-          Permissions without a token: <Grants may={anyone} />.
         </>
       )}{" "}
       “Last used” covers only the node that responded, since it started.

@@ -7,7 +7,7 @@
 import { randomInt } from "node:crypto";
 import { join } from "node:path";
 import type { Database } from "better-sqlite3";
-import { assert, NEWEST_FORMATS } from "../../base/index.ts";
+import { assert, PAUSE_VERSION, versionFormats } from "../../base/index.ts";
 import {
   type Configuration,
   configurationProblem,
@@ -48,10 +48,15 @@ function continuedSerial(stored: number, tickUs: number): number {
   return serial === ticks ? serial : serial + randomInt(RANDOM_SKIP_MAX);
 }
 
-/** The identity of the only node of a new, already formed cluster. */
-export function soleIdentity(clusterId: string, self: Member): Identity {
+/**
+ * The identity of the only node of a new, already formed cluster.
+ * @param version - the cluster version of the data. The format shows it, so that the first start counts as an upgrade of older
+ * data. A release that would ignore the pause still refuses the directory.
+ */
+export function soleIdentity(clusterId: string, self: Member, version: number): Identity {
   const { id, incarnation } = self;
-  return { format: NEWEST_FORMATS.identity, clusterId, id, incarnation, formed: true, members: [self] };
+  const format = versionFormats(Math.max(version, PAUSE_VERSION)).identity;
+  return { format, clusterId, id, incarnation, formed: true, members: [self] };
 }
 
 /**

@@ -30,20 +30,23 @@ function ask(method: string, path: string, headers: Readonly<Record<string, stri
 }
 
 describe("a request from the origin of a cluster member", () => {
-  it.each([OTHER, "http://127.0.0.1:4000", "http://localhost:4000", "http://[::1]:4000"])(
-    "with Origin %s may read and write, and gets the CORS headers",
-    async (origin) => {
-      const written = await post(bench, INCREMENT, { headers: { Origin: origin } });
-      const read = await get(bench, "/v1/counters/hits", { Origin: origin });
-      for (const response of [written, read]) {
-        expect(response.status).toBe(200);
-        expect(response.headers.get("access-control-allow-origin")).toBe(origin);
-        expect(response.headers.get("vary")).toMatch(/\bOrigin$/);
-        expect(response.headers.get("access-control-expose-headers")).toContain("ETag, Idempotency-Replayed");
-      }
-      expect(read.headers.get("vary")).toBe("Accept, Origin");
-    },
-  );
+  it.each([
+    OTHER,
+    "http://127.0.0.1:4000",
+    "http://localhost:4000",
+    "http://app.localhost:4000",
+    "http://[::1]:4000",
+  ])("with Origin %s may read and write, and gets the CORS headers", async (origin) => {
+    const written = await post(bench, INCREMENT, { headers: { Origin: origin } });
+    const read = await get(bench, "/v1/counters/hits", { Origin: origin });
+    for (const response of [written, read]) {
+      expect(response.status).toBe(200);
+      expect(response.headers.get("access-control-allow-origin")).toBe(origin);
+      expect(response.headers.get("vary")).toMatch(/\bOrigin$/);
+      expect(response.headers.get("access-control-expose-headers")).toContain("ETag, Idempotency-Replayed");
+    }
+    expect(read.headers.get("vary")).toBe("Accept, Origin");
+  });
 
   it("gets Access-Control-Allow-Origin on error responses too", async () => {
     const headers = { Origin: OTHER };
@@ -98,11 +101,16 @@ describe("a request from the origin of a cluster member", () => {
   });
 });
 
-describe("DNS rebinding protection, which trusts an Origin only if it equals Host and is localhost or an IP address", () => {
+describe("DNS rebinding protection, which trusts an Origin only if it equals Host and is a name of this machine or an IP address", () => {
   it.each([
     ["http://localhost:14000", "localhost:14000", 200],
     ["http://[::1]:14000", "[::1]:14000", 200],
     ["https://192.168.1.7", "192.168.1.7", 200],
+    ["http://app.localhost:14000", "app.localhost:14000", 200],
+    ["http://host.docker.internal:14000", "host.docker.internal:14000", 200],
+    ["http://host.containers.internal:14000", "host.containers.internal:14000", 200],
+    ["http://app.localhost:14000", "app.localhost:14001", 403],
+    ["http://app.localhost.example:14000", "app.localhost.example:14000", 403],
     // Whoever owns a name can make it point here: that the page was served here says nothing.
     ["http://evil.example:14000", "evil.example:14000", 403],
     ["http://localhost:14000", "localhost:14001", 403],
@@ -165,6 +173,8 @@ it("allows writes from the configured origins, but not from another scheme or su
     ["https://shop.example", 200],
     ["http://localhost:5173", 200],
     ["http://127.0.0.1:5173", 200],
+    ["http://app.localhost:5173", 200],
+    ["https://app.localhost:5173", 403],
     ["http://shop.example", 403],
     ["https://www.shop.example", 403],
   ] as const) {

@@ -1,6 +1,6 @@
 /**
- * Calls a node through each example HTTP load balancer on the node's machine, from another network namespace. The node sees
- * a loopback source, so only the load balancer can tell it that the client is a stranger.
+ * Calls a node through each example HTTP load balancer on the node's machine, from another network namespace. The node trusts
+ * loopback, as in a local cluster, so only the load balancer can tell it that the client is a stranger.
  */
 
 import { execFile } from "node:child_process";
@@ -54,7 +54,7 @@ async function setUp(): Promise<Setup> {
   const network = await NamespaceNetwork.open();
   cleanups.push(() => network.close());
   const { listen } = await network.allocate("stranger");
-  const launch = () => ({ env: { RAFTALLY_SECRET: SECRET } });
+  const launch = () => ({ env: { RAFTALLY_SECRET: SECRET, RAFTALLY_ANONYMOUS_FROM: "loopback" } });
   const cluster = await ProcessCluster.start({ flags: [...LONG_TIMEOUTS, "--writes", "forward"], launch });
   cleanups.push(() => cluster.stop());
   const operator = new RaftallyClient({

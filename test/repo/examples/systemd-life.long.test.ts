@@ -148,7 +148,7 @@ it("a cluster installed as in the manual gets TLS, API tokens and scheduled back
   await installCluster(changes);
   const settings = parseEnv(localize(SETTINGS + changes, 1)) as Record<string, string>;
   const env = { ...settings, RAFTALLY_URL: url(1).replace("http:", "https:") };
-  for (const line of ["access require", "token create shop --may read,count,limit"])
+  for (const line of ["token create shop --may read,count,limit"])
     expect(await run(line.split(" "), { env })).toMatchObject({ exitCode: 0 });
   const before = await run(["doctor"], { env });
   expect(before.out).toMatch(/^Asked 3 nodes[\s\S]*No backups are scheduled/);
