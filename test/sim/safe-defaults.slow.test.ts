@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { JOB_CASES, SAFE_DEFAULT_CASES } from "../state-machine/model/naive-plans.ts";
+import { JOB_CASES, RETRY_CASES, SAFE_DEFAULT_CASES } from "../state-machine/model/naive-plans.ts";
 import { sized } from "../support/cases.ts";
 import { range } from "./batch.ts";
 import { calm } from "./tool/features.ts";
@@ -40,7 +40,7 @@ it("retried jobs, seats and stock match the reference model through faults and t
     for (const name of world.modelCases) seen.add(name);
   }
   expect(
-    JOB_CASES.filter((name) => !seen.has(name)),
+    [...JOB_CASES, ...RETRY_CASES].filter((name) => !seen.has(name)),
     "never happened",
   ).toEqual([]);
 });

@@ -19,7 +19,17 @@ import { resolveOperation } from "./erasure-commands.ts";
 import { check, putPolicy } from "./limiter-commands.ts";
 
 const HOLD = { afterMs: 3_000 };
+/** Expires while the fixed window runs. */
+const BRIEF_HOLD = { afterMs: 100 };
 const RATES = ["pace", "burst"];
+const JOB_LIMITS = [
+  ["spend", "calls"],
+  ["running"],
+  ["frame"],
+  ["spend", "running"],
+  ["calls", "frame"],
+  ["running", "frame"],
+];
 const VISITS = { max: 20n, algorithm: "sliding", windowMs: 1_000, enforce: true } as const;
 
 export const JOB_POLICIES: readonly Operation[] = [
@@ -66,16 +76,16 @@ export class JobDrawer {
     const dice = prng.real();
     if (dice < 0.2) {
       this.#job++;
-      this.#policies = [
-        ...prng.pick([["spend", "calls"], ["running"], ["frame"], ["spend", "running"]]),
-        prng.pick(RATES),
-      ];
+      this.#policies = [...prng.pick(JOB_LIMITS), prng.pick(RATES)];
     }
     const event = `job${this.#job}`;
     const limits = (cost: bigint) => this.#policies.map((policy) => ({ policy, subject: "x", cost, event }));
-    if (dice < 0.55) return { ...check(...limits(prng.pick([2n, 2n, 2n, 3n]))), hold: HOLD };
+    const hold = prng.chance(0.2) ? BRIEF_HOLD : HOLD;
+    if (dice < 0.55) return { ...check(...limits(prng.pick([2n, 2n, 2n, 3n]))), hold };
     if (dice < 0.68) return { kind: "resolveHold", key: this.#key, id: event, confirms: false };
-    const events = limits(prng.pick([1n, 7n, 7n])).flatMap((limit) => {
+    // A settlement may leave out the job's first limit.
+    const settled = limits(prng.pick([1n, 7n, 7n])).slice(this.#policies.length > 2 && dice < 0.78 ? 1 : 0);
+    const events = settled.flatMap((limit) => {
       if (!RATES.includes(limit.policy) && !(isUpgraded && prng.chance(0.05))) return limit;
       return isUpgraded ? { ...limit, reserved: 2n } : [];
     });
@@ -119,7 +129,7 @@ export class JobDrawer {
   }
 }
 
-/** A log of cluster version 10 that continues in version 11. */
+/** A log of cluster version 10 that continues in version 11, and then in version 12. */
 export function jobHistory(seed: number, entries: number): (Payload & { items: Item[] })[] {
   const [prng, table] = [new Prng(seed), new MemoryTable()];
   const [drawer, upgradeAt] = [new JobDrawer(prng), prng.pick([1, 10, 25])];
@@ -136,7 +146,12 @@ export function jobHistory(seed: number, entries: number): (Payload & { items: I
       const named = one.kind === "limit" ? { ...one, limits: one.limits.map(guessNetwork) } : one;
       return item(resolveOperation(table, named, time, () => table.subjectKeys()));
     });
-    const payload = { time, elapsed, format: at < upgradeAt ? 9 : 10, items } as const;
+    const payload = {
+      time,
+      elapsed,
+      format: at < upgradeAt ? 9 : at < 2 * upgradeAt ? 10 : 11,
+      items,
+    } as const;
     for (const one of applyPayload(table, payload, WIDE))
       if (one.kind === "command") drawer.observe(one.outcome);
     return payload;

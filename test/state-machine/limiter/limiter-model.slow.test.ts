@@ -33,6 +33,7 @@ import {
   RARE_SAFE_DEFAULT_CASES,
   RARE_WEBHOOK_CASES,
   REBILL_CASES,
+  RETRY_CASES,
   SAFE_DEFAULT_CASES,
   SUBSCRIPTION_CASES,
   WEBHOOK_CASES,
@@ -228,12 +229,12 @@ describe("the limiter", () => {
     ).toEqual([]);
   });
 
-  it("matches the reference model when jobs are retried, settled and cancelled, before and after version 11", () => {
+  it("matches the reference model when jobs are retried, settled and cancelled, in versions 10 to 12", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= sized(40, 200); seed++)
       expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, jobHistory);
     expect(
-      JOB_CASES.filter((name) => !reached.has(name)),
+      [...JOB_CASES, ...RETRY_CASES].filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });

@@ -598,8 +598,13 @@ export class NaiveLimiter {
       if (isMisplaced || (!hasIds && limit.reserved === undefined)) return refusal("INVALID_BODY", position);
     }
     const [ended, knowing]: [unknown[], unknown[]] = [[], []];
+    const forgotten: Limit[] = [];
     const parts = check.limits.map((limit): Outcome => {
       const { cost, reserved } = limit;
+      const remembers = this.hasBillingRecord && reserved !== undefined && !knowing.includes(limit.event);
+      const results = forgotten
+        .filter(({ event }) => remembers && event === limit.event)
+        .flatMap((window) => this.#remember(window, isDryRun));
       const isFirst = ended.includes(limit.event) || !knowing.includes(limit.event);
       const by = reserved !== undefined && isFirst && cost > reserved ? cost - reserved : 0n;
       const counted = reserved === undefined ? limit : { ...limit, cost: by, event: undefined };
@@ -607,6 +612,7 @@ export class NaiveLimiter {
       const [verdict] = (part.kind === "done" && part.verdicts) || [];
       const hasForgotten = verdict?.counter !== undefined && verdict.event === undefined;
       if (reserved === undefined && !hasForgotten) knowing.push(limit.event);
+      if (hasForgotten) forgotten.push(limit);
       if (part.kind !== "done" || verdict === undefined) return part;
       const isFreed = verdict.slot !== undefined && verdict.slot.until !== FOREVER;
       if (isFreed || (verdict.event && !verdict.event.isDuplicate)) ended.push(limit.event);
@@ -614,10 +620,30 @@ export class NaiveLimiter {
       this.#note(isFirst ? "excesses counted" : "excesses repeated", cost > reserved);
       return {
         ...part,
+        results,
         verdicts: [{ ...verdict, event: { isHeld: false, isDuplicate: !isFirst, by, at: undefined } }],
       };
     });
     return { kind: "done", results: [], parts, time: this.#now, replayed: false };
+  }
+
+  /** Adds a line of 0 to the statement of a fixed window. */
+  #remember(limit: Limit, isDryRun: boolean): readonly Changed[] {
+    const opened = this.#open(limit, isDryRun);
+    if (isDryRun || typeof opened === "string" || opened.id?.state !== "free") return [];
+    const { account, id } = opened;
+    const expired = id.hold?.hold?.by ?? 0n;
+    const amounts = { value: (account.value ?? 0n) - expired, held: (account.held ?? 0n) - expired };
+    const line = {
+      id: id.name,
+      at: id.at,
+      by: 0n,
+      requested: limit.cost,
+      reserved: undefined,
+      time: this.#now,
+    };
+    this.#note("excesses that a window remembered");
+    return account.showing?.(amounts, (counter) => withLine(withoutId(counter, id.name), line)).save() ?? [];
   }
 
   #decide(check: CheckLimits, isDryRun: boolean): Outcome {
@@ -660,7 +686,11 @@ export class NaiveLimiter {
     this.#note("slots turned into seats", isProlonged);
     let isDuplicate = !isRerun && !isProlonged && deciding.some(({ id }) => isRepeat(id, hold));
     if (isDuplicate && hold && this.hasSafeDefaults) {
-      const used = charges.findIndex(({ id }) => id?.state === "recorded");
+      const recorded = charges.filter(({ id }) => id?.state === "recorded");
+      const used = charges.findIndex(
+        (charge) => recorded.includes(charge) && (!this.hasBillingRecord || deciding.includes(charge)),
+      );
+      this.#note("repeats of a reservation that only a window had recorded", used < 0 && recorded.length > 0);
       this.#note("reservations of a recorded ID refused", used >= 0);
       if (used >= 0) return refusal("EVENT_CONFLICT", used);
       isDuplicate = periods.every(({ id }) => id?.state === "held");
@@ -805,6 +835,9 @@ export class NaiveLimiter {
       if (this.#keepsSeat(charge, check)) return { charge, after: account, wait: 0, isSkipped: true };
       if (account.kind === "slots")
         return { charge, ...stepSlots(charge, check, { settles, isSeat: this.#isSeat(check.hold) }, now) };
+      const isRetry = check.hold && isSettledLater && account.windowEnd && id && id.state !== "free";
+      if (isRetry && this.hasBillingRecord)
+        return { charge, ...this.#countAgain(charge, id, check, isDryRun) };
       if (this.#skips(charge, check, settles)) return { charge, after: account, wait: 0, isSkipped: true };
       const wait = this.#waitForBlock(charge, waitMs(charge, check, now), check, isDryRun);
       const end = check.hold && isSettledLater && !this.isLegacy ? account.windowEnd : undefined;
@@ -844,6 +877,23 @@ export class NaiveLimiter {
       };
     });
     return { kind: "done", results, verdicts, time: now, replayed: false };
+  }
+
+  /** A fixed window keeps the cost of a job's earlier attempts, and holds only that of the latest. */
+  #countAgain(charge: Charge, id: OpenId, check: CheckLimits, isDryRun: boolean) {
+    const { account, limit } = charge;
+    const earlier = id.hold?.hold?.by ?? 0n;
+    const emptied = { ...id, hold: id.hold && { ...id.hold, hold: { id: id.name, by: 0n } } };
+    const fresh = { ...charge, id: emptied };
+    const wait = this.#waitForBlock(fresh, waitMs(fresh, check, this.#now), check, isDryRun);
+    if (id.state === "recorded") {
+      this.#note("retries counted by a window that had recorded their ID");
+      return { wait, after: account.charge(limit.cost) };
+    }
+    this.#note("retries that a window counted again");
+    const kept = { ...account, held: (account.held ?? 0n) - earlier };
+    const booking = { ...check, hold: { at: account.windowEnd ?? 0 } };
+    return { wait, ...this.#book({ ...charge, account: kept }, emptied, booking) };
   }
 
   /** Whether a limit counts nothing for a call that is not a duplicate. */

@@ -111,10 +111,19 @@ export const WEBHOOK_CASES = [
 
 export const RARE_WEBHOOK_CASES = ["overage from before a reset paid by an expired grant"] as const;
 
+/** The rules of payload format 11 for jobs that are retried. */
+export const RETRY_CASES = [
+  "retries that a window counted again",
+  "retries counted by a window that had recorded their ID",
+  "repeats of a reservation that only a window had recorded",
+  "excesses that a window remembered",
+] as const;
+
 export type PlanCase = (
   | typeof WEBHOOK_CASES
   | typeof RARE_WEBHOOK_CASES
   | typeof JOB_CASES
+  | typeof RETRY_CASES
   | typeof SAFE_DEFAULT_CASES
   | typeof RARE_SAFE_DEFAULT_CASES
   | typeof REBILL_CASES
