@@ -64,6 +64,8 @@ export class Refused extends RaftallyError {
   readonly prefixes: readonly string[] | undefined;
   /** True for EVENT_TOO_LATE if the period has expired, so that the event may have been counted before. */
   readonly expired: boolean | undefined;
+  /** `recorded` if a hold, a reservation or a release was refused because its ID is recorded: the order or job is done. */
+  readonly state: "recorded" | undefined;
 
   constructor(
     code: FailureCode,
@@ -73,12 +75,14 @@ export class Refused extends RaftallyError {
     limit?: LimitMet,
     prefixes?: readonly string[],
     expired?: boolean,
+    state?: "recorded",
   ) {
     super(code, detail, attempts);
     this.position = position;
     this.limit = limit;
     this.prefixes = prefixes;
     this.expired = expired;
+    this.state = state;
   }
 }
 

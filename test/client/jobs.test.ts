@@ -1,6 +1,7 @@
 /** Reservations that a job queue passes on, retries and cancels. */
 
 import { beforeEach, describe, expect, it } from "vitest";
+import { BILLING_RECORD_VERSION } from "../../src/base/index.ts";
 import type { RaftallyClient, Ticket } from "../../src/client/index.ts";
 import { failure } from "./kit.ts";
 import { type MemoryCluster, memoryCluster } from "./memory-cluster.ts";
@@ -104,6 +105,59 @@ describe("cancel()", () => {
   });
 });
 
+describe("settling 0", () => {
+  it.for([
+    ["tokens calls jobs window sliding", { tokens: 0, calls: 0n }, [1_000, 1_000, 100, 900, 900]],
+    ["tokens window", { tokens: 0, window: 0 }, [1_000, 1_000]],
+    ["tokens window", { tokens: 0, window: 30 }, [1_000, 970]],
+    ["tokens sliding bucket", { tokens: 0, sliding: 300, bucket: 200 }, [1_000, 700, 800]],
+    ["window sliding", { window: 0 }, [1_000, 900]],
+    ["jobs window", { window: 0 }, [100, 1_000]],
+  ] as const)(
+    "in %s frees the ID for a retry, and is safe to repeat (case %$)",
+    async ([names, amounts, left]) => {
+      const call = await reserve(names);
+      for (let round = 0; round < 2; round++) await call.settle(amounts);
+      expect(await remaining(names)).toEqual(left);
+      expect(await reserve(names)).toMatchObject({ allowed: true, duplicate: false });
+    },
+  );
+
+  it("counts the excess of each attempt, and bills the last", async () => {
+    for (const tokens of [0, 0, 40]) {
+      await (await reserve("tokens sliding")).settle({ tokens, sliding: 150 });
+      await pass(1_000);
+    }
+    expect(await remaining("tokens sliding")).toEqual([960, 550]);
+  });
+
+  it.for([
+    ["tokens calls", { tokens: 0 }],
+    ["window sliding", { window: 0, sliding: 101 }],
+  ] as const)("records the job with 0 in only a part of %s", async ([names, amounts]) => {
+    await (await reserve(names)).settle(amounts);
+    expect(await failure(reserve(names))).toMatchObject({ state: "recorded" });
+  });
+
+  it("leaves an earlier settlement alone, and lets a later one bill", async () => {
+    const call = await reserve("tokens");
+    for (const tokens of [0, 5, 0]) await call.settle({ tokens });
+    expect(await remaining("tokens")).toEqual([995]);
+  });
+
+  it("frees nothing if another amount is invalid", async () => {
+    const settling = (await reserve("tokens window")).settle({ tokens: 0, window: 0.5 });
+    expect(await failure(settling)).toMatchObject({ name: "Refused", code: "INVALID_BODY" });
+    expect(await remaining("tokens window")).toEqual([900, 900]);
+  });
+
+  it("as a usage event records the ID", async () => {
+    await reserve("tokens");
+    await client.usage.record({ policy: "tokens", subject: "acme", event: "job", by: 0 });
+    expect(await failure(reserve("tokens"))).toMatchObject({ state: "recorded" });
+  });
+});
+
 describe("a job that is retried under its ID", () => {
   it("gets a whole new hold, and counts once", async () => {
     await reserve("tokens jobs sliding");
@@ -117,9 +171,55 @@ describe("a job that is retried under its ID", () => {
   it("is refused once it is settled, and with another amount", async () => {
     const call = await reserve("tokens sliding");
     expect(await failure(reserve("tokens sliding", 200))).toMatchObject({ code: "EVENT_CONFLICT" });
-    await call.settle({ tokens: 0 });
-    expect(await failure(reserve("tokens sliding"))).toMatchObject({ code: "EVENT_CONFLICT" });
-    expect(await remaining("tokens sliding")).toEqual([1_000, 900]);
+    await call.settle({ tokens: 1 });
+    expect(await failure(reserve("tokens sliding"))).toMatchObject({
+      code: "EVENT_CONFLICT",
+      state: "recorded",
+    });
+    expect(await remaining("tokens sliding")).toEqual([999, 900]);
+  });
+
+  it.for(["tokens", "jobs"])(
+    "is limited by a fixed window beside %s, as by a sliding window",
+    async (other) => {
+      const names = `${other} window sliding`;
+      await client.policies.update("window", { max: 200 });
+      const allowed = [];
+      for (let attempt = 0; attempt < 10; attempt++) {
+        await reserve(names);
+        const repeat = await reserve(names);
+        allowed.push(repeat.allowed);
+        await repeat.cancel();
+      }
+      expect(allowed).toEqual([true, true, ...Array(8).fill(false)]);
+      expect(await remaining("window sliding")).toEqual([0, 800]);
+    },
+  );
+
+  it("counts again in a fixed window after its hold has expired, and settles only the last attempt", async () => {
+    await reserve("tokens window");
+    await pass(61 * MINUTE_MS);
+    await (await reserve("tokens window")).settle({ tokens: 5, window: 5 });
+    expect(await remaining("tokens window")).toEqual([995, 895]);
+  });
+
+  it("is not done if only a fixed window has recorded its ID", async () => {
+    const first = await reserve("tokens window");
+    await client.usage.record({ policy: "window", subject: "acme", event: "job", by: 7 });
+    await first.cancel();
+    await reserve("tokens window");
+    await (await reserve("tokens window")).settle({ tokens: 5 });
+    expect(await remaining("tokens window")).toEqual([995, 893]);
+  });
+
+  it("counts once in a fixed window before cluster version 12", async () => {
+    cluster = memoryCluster();
+    cluster.service.setVersion(BILLING_RECORD_VERSION - 1);
+    client = cluster.client;
+    for (const name of ["tokens", "window"] as const) await client.policies.put(name, POLICIES[name]);
+    for (let attempt = 0; attempt < 3; attempt++)
+      await (await reserve("tokens window")).settle({ tokens: 0 });
+    expect(await remaining("tokens window")).toEqual([1_000, 900]);
   });
 
   it("gets its first response under its idempotency key, even after the settlement", async () => {
@@ -166,6 +266,22 @@ describe.for(["sliding", "bucket"])("settling a %s limit", (rate) => {
     expect((await call.settle({ [rate]: 900 })).at(-1)).toMatchObject({ status: "counted", used: 900n });
   });
 
+  it.for([
+    ["its hold", 61 * MINUTE_MS],
+    ["its fixed window", 25 * 60 * MINUTE_MS],
+  ] as const)("counts the excess once without a quota, if the call outlasts %s", async ([, ms]) => {
+    const call = await reserve(`window ${rate}`);
+    await pass(ms);
+    const first = (await call.settle({ [rate]: 500 })).at(-1);
+    expect(first).toMatchObject({ status: "counted" });
+    for (let round = 0; round < 2; round++)
+      expect((await call.settle({ [rate]: 500 })).at(-1)).toMatchObject({
+        status: "duplicate",
+        used: first?.used,
+      });
+    expect(await remaining("window")).toEqual([1_000]);
+  });
+
   it("counts no excess again after a fixed window has ended, if a quota knows the ID", async () => {
     await client.policies.put("second", { max: 1_000, window: "1s" });
     const call = await reserve(`second tokens ${rate}`);
@@ -179,14 +295,24 @@ describe.for(["sliding", "bucket"])("settling a %s limit", (rate) => {
     expect(await remaining(`tokens ${rate}`)).toEqual([990, 900]);
   });
 
-  it("bills the quota and then throws if the token may not count in the rate limit", async () => {
-    const { token } = await client.createToken("web", { limit: [""], count: ["tokens:"] });
-    await client.setAccess({});
-    const call = await cluster.connect({ token }).reserve(limits(`tokens ${rate}`), { hold: "1m" });
-    expect(await failure(call.settle({ tokens: 900, [rate]: 900 }))).toMatchObject({ code: "NOT_ALLOWED" });
-    await pass(2 * MINUTE_MS);
-    expect(await remaining(`tokens ${rate}`)).toEqual([100, 900]);
-  });
+  it.for([900, 0])(
+    "throws NotBilled if the token may not count in the rate limit, after billing %d",
+    async (tokens) => {
+      const { token } = await client.createToken("web", { limit: [""], count: ["tokens:"] });
+      await client.setAccess({});
+      const call = await cluster.connect({ token }).reserve(limits(`tokens ${rate}`), { hold: "1m" });
+      expect(await failure(call.settle({ tokens, [rate]: 900 }))).toMatchObject({
+        name: "NotBilled",
+        code: "NOT_ALLOWED",
+        results: [
+          { policy: "tokens", status: tokens === 0 ? "released" : "counted" },
+          { policy: rate, status: "conflict", code: "NOT_ALLOWED" },
+        ],
+      });
+      await pass(2 * MINUTE_MS);
+      expect(await remaining(`tokens ${rate}`)).toEqual([1_000 - tokens, 900]);
+    },
+  );
 });
 
 it("refuses `reserved` for a quota, where it would lower the bill, and without an earlier event", async () => {

@@ -23,6 +23,11 @@ async function start() {
 
 const CALLS: Record<string, (client: RaftallyClient, value: never) => Promise<unknown>> = {
   increment: (client, by) => client.increment("k", { by }),
+  "increment with an amount": (client, by) => client.increment("k", by),
+  "increment with an amount and options": (client, by) => client.increment("k", by, { idempotencyKey: "a" }),
+  "a combined increment": (client, by) => client.combining().increment("k", by),
+  "a combined increment in a period": (client, by) => client.combining().increment("k", by, { per: "day" }),
+  allocate: (client, count) => client.allocate("k", count),
   "an increment in a batch": (client, by) => client.batch([{ key: "k", by }]),
   record: (client, by) => client.usage.record({ ...EVENT, by }),
   "record with a list": (client, by) => client.usage.record([EVENT, { ...EVENT, by }]),

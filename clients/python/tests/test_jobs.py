@@ -2,11 +2,12 @@
 
 import json
 from datetime import timedelta
+from typing import Any
 
 import pytest
 from test_reservations import COSTS, FREED, remaining
 
-from raftally import AsyncClient, Client, Refused
+from raftally import AsyncClient, Client, NotBilled, Refused
 from raftally.testing import Node
 
 HELD = {"api": 19, "jobs": 1, "tokens": 60}
@@ -53,7 +54,32 @@ async def test_a_cancelled_job_can_be_retried_until_it_is_settled(
         await call.settle()
     with pytest.raises(Refused) as refusal, client.reserve(name, COSTS, event="job"):
         pass
-    assert refusal.value.code == "EVENT_CONFLICT"
+    assert (refusal.value.code, refusal.value.state) == ("EVENT_CONFLICT", "recorded")
+
+
+def test_settling_0_frees_the_id_and_each_attempt_counts(client: Client, name: str) -> None:
+    for tokens in (0, 0, 25):
+        with client.reserve(name, COSTS, event="job") as call:
+            call.settle(tokens=tokens)
+    assert remaining(client, name) == {"api": 17, "jobs": 2, "tokens": 75}
+
+
+def test_settling_0_gives_the_rate_limits_their_amounts(client: Client, node: Node, name: str) -> None:
+    for _ in range(2):
+        with client.reserve(name, {"tokens": 40, "api": 5, "sliding": 1}, event="job") as call:
+            results = [call.settle(tokens=0, api=2, sliding=4) for _ in range(2)]
+        assert [one["sliding"]["status"] for one in results] == ["counted", "duplicate"]
+        node.advance("1s")
+    assert client.limit("sliding", name, cost=0)["used"] == 8
+    assert remaining(client, name) == {"api": 16, "jobs": 2, "tokens": 100}
+
+
+def test_a_missing_amount_counts_nothing(client: Client, name: str) -> None:
+    missing: Any = None
+    for count in (client.increment, client.allocate):
+        with pytest.raises(Refused, match="INVALID_BODY"):
+            count(name, missing)
+    assert client.get(name) is None
 
 
 def test_a_retry_renews_a_hold_that_is_left(client: Client, node: Node, name: str) -> None:
@@ -73,12 +99,14 @@ def test_a_sliding_window_counts_an_excess_once_and_refunds_nothing(client: Clie
     assert client.limit("sliding", name, cost=0)["used"] == 11
 
 
-def test_a_refused_excess_leaves_the_call_billed(client: Client, name: str) -> None:
+@pytest.mark.parametrize("tokens", [30, 0])
+def test_a_refused_excess_leaves_the_call_billed(client: Client, name: str, tokens: int) -> None:
     client.put_policy(name, max=9, window="1h", algorithm="bucket")
-    with pytest.raises(Refused), client.reserve(name, {"tokens": 1, name: 1}) as call:
+    with pytest.raises(NotBilled) as error, client.reserve(name, {"tokens": 1, name: 1}) as call:
         client.delete_policy(name)
-        call.settle({"tokens": 30, name: 5})
-    assert remaining(client, name)["tokens"] == 70
+        call.settle({"tokens": tokens, name: 5})
+    assert [result.get("code") for result in error.value.results] == [None, "POLICY_NOT_FOUND"]
+    assert remaining(client, name)["tokens"] == 100 - tokens
 
 
 def test_lists_the_blocked_subjects(client: Client, name: str) -> None:

@@ -44,7 +44,7 @@ def test_settles_after_a_negative_amount(client: Client, name: str, policy: str)
         with pytest.raises(ValueError, match=policy):
             call.settle({policy: -1})
         assert remaining(client, name) == {"api": 19, "jobs": 1, "tokens": 60}
-        assert call.settle(tokens=0)["tokens"]["status"] == "counted"
+        assert call.settle(tokens=0)["tokens"]["status"] == "released"
     assert remaining(client, name) == FREED
 
 

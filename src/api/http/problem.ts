@@ -1,6 +1,7 @@
 import { ERRORS, type ErrorCode } from "../../base/index.ts";
 import type { ResponseBody } from "../../node/schemas/index.ts";
 import { isExpiredPeriod } from "../../state-machine/index.ts";
+import { isRecordedId } from "../steps/refusal-text.ts";
 import { exactJson, formatTimestamp } from "../steps/response-bodies.ts";
 import { textResponse } from "./text-response.ts";
 
@@ -99,6 +100,7 @@ export function problemText(
     paused: details.isPaused,
     prefixes: details.prefixes,
     expired: isExpiredPeriod({ code, detail: details.detail }) || undefined,
+    state: isRecordedId(details.detail) ? "recorded" : undefined,
     expiresAt: limitExpiry === undefined ? undefined : formatTimestamp(limitExpiry.at),
     value: details.limit?.value,
     held: details.limit?.held || undefined,

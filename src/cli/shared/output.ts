@@ -152,7 +152,9 @@ function explainByType(command: string, operation: string, error: RaftallyError)
   if (error instanceof Refused) {
     const isPeriod =
       error.code === "POLICY_CONFLICT" && /^(incr|set|expire|delete|confirm|allocate)$/.test(command);
-    const advice = isPeriod ? "raftally policy reset, or raftally erase" : ADVICE[error.code];
+    const usual =
+      error.state === "recorded" ? "raftally events KEY shows what is recorded" : ADVICE[error.code];
+    const advice = isPeriod ? "raftally policy reset, or raftally erase" : usual;
     return {
       what: `The cluster refused to ${operation}; nothing has changed (${error.code}).`,
       why: error.message,

@@ -37,9 +37,9 @@ export function toCartError(
   operations: readonly { key: string }[],
 ): unknown {
   if (!(error instanceof Refused)) return error;
-  const { code, message, attempts, position = -1, limit, prefixes, expired } = error;
+  const { code, message, attempts, position = -1, limit, prefixes, expired, state } = error;
   const key = operations[position]?.key;
   if (key === undefined) return error;
   const index = Object.keys(items).indexOf(key);
-  return new Refused(code, `${key}: ${message}`, attempts, index, limit, prefixes, expired);
+  return new Refused(code, `${key}: ${message}`, attempts, index, limit, prefixes, expired, state);
 }

@@ -1,4 +1,4 @@
-import { beforeEach, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { hashOfToken } from "../../../src/node/access/index.ts";
 import { RELEASE_0_5 } from "../../support/released.ts";
 import { expectRefusal, INCREMENT, message } from "../kits/kit.ts";
@@ -139,3 +139,35 @@ it.each([
     expect(await api.counters()).toEqual({ plums: 0 });
   },
 );
+
+describe("the state of a refused hold or release", () => {
+  const HOLD = { ...LINE, hold: "1m" };
+  const CONFIRM = { op: "confirm", key: LINE.key, event: LINE.event };
+  const RELEASE = { ...CONFIRM, op: "release" };
+  const send = async (...operations: object[]) => {
+    const { code, state } = (await (await api.send("POST", "/v1/batch", { operations })).json()) as Record<
+      string,
+      unknown
+    >;
+    return [code, state];
+  };
+
+  it("is recorded if an earlier request has recorded the ID", async () => {
+    await send(HOLD, CONFIRM);
+    expect(await send(HOLD, CONFIRM)).toEqual(["EVENT_CONFLICT", "recorded"]);
+    expect(await send(RELEASE, HOLD)).toEqual(["HOLD_NOT_FOUND", "recorded"]);
+  });
+
+  it("is absent if the ID is held, or an event has another amount", async () => {
+    await send(HOLD);
+    expect(await send({ ...HOLD, by: -2 })).toEqual(["EVENT_CONFLICT", undefined]);
+    await send(LINE);
+    expect(await send({ ...LINE, by: -2 })).toEqual(["EVENT_CONFLICT", undefined]);
+  });
+
+  it("is absent if only the refused batch would have recorded the ID", async () => {
+    expect(await send(LINE, RELEASE)).toEqual(["HOLD_NOT_FOUND", undefined]);
+    await send(HOLD);
+    expect(await send(CONFIRM, HOLD)).toEqual(["EVENT_CONFLICT", undefined]);
+  });
+});

@@ -1,7 +1,7 @@
 """The errors of a call. Each says whether anything may have changed."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Literal
 
 from ._results import format_headers
 from .types import LimitResult, Problem, UsageResult
@@ -46,6 +46,11 @@ class Refused(RaftallyError):
     def __init__(self, code: str, detail: str, problem: Problem | None = None) -> None:
         self.problem = problem
         super().__init__(code, detail)
+
+    @property
+    def state(self) -> Literal["recorded"] | None:
+        """Is "recorded" if the ID of a refused hold, reservation or release is recorded: its work is done."""
+        return self.problem.get("state") if self.problem else None
 
 
 class LimitExceeded(Refused):
