@@ -93,6 +93,7 @@ const DECODED = {
   Member: RESPONSES.Member,
   RemovedMember: RESPONSES.Configuration.shape.removed.element,
   Configuration: RESPONSES.Configuration,
+  Pause: RESPONSES.NodeStatus.shape.paused.unwrap(),
   CatchUp: RESPONSES.MemberStatus.shape.catchUp.unwrap(),
   MemberStatus: RESPONSES.MemberStatus,
   Members: RESPONSES.Members,

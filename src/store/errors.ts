@@ -120,7 +120,7 @@ export class IdentityError extends Error {
 }
 
 /** Why a backup file cannot be used. */
-type BackupCode = "unreadable" | "foreign" | "newerFormat" | "truncated" | "damaged" | "noRoom";
+type BackupCode = "unreadable" | "foreign" | "newerFormat" | "truncated" | "damaged" | "noRoom" | "uncovered";
 
 /** A file is incomplete, is not a backup, or cannot be unpacked. The message is a full sentence. */
 export class BackupError extends Error {

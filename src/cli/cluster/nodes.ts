@@ -14,6 +14,7 @@ const devCommand = command({
   about: [
     "Starts one node without configuration, and prints its addresses. Its data is deleted when it stops.",
     "To reset the node or move its clock from a test, add --control-port, or import raftally/testing.",
+    "With --from-backup, the clock stands still, and the node has no API tokens and sends no webhook. It needs room for two copies of the data in TMPDIR.",
   ],
   positionals: [],
   options: DEV_OPTIONS,

@@ -124,12 +124,13 @@ function formatUptime(ms: number): string {
 
 function asJson(seen: SurveyedNode): Json {
   if (seen.view === undefined) return { url: seen.url, error: seen.reason };
-  const { peers, leader, ...rest } = seen.view;
+  const { peers, leader, paused, ...rest } = seen.view;
   const shown = peers.map((peer) => ({ ...peer }));
   return {
     ...rest,
     leader: leader === undefined ? null : { ...leader },
     peers: shown,
+    paused: paused && { ...paused },
     ...(seen.relayed && { relayed: true }),
   };
 }

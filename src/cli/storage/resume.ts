@@ -1,15 +1,8 @@
 /** `raftally resume`: ends the pause that follows a restore or a recovery. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { PAGE_MAX } from "../../base/index.ts";
-import {
-  BadResponse,
-  NodeClient,
-  NoResponse,
-  printExact,
-  type RaftallyClient,
-  Refused,
-} from "../../client/index.ts";
+import { countOf } from "../../base/index.ts";
+import { BadResponse, NodeClient, NoResponse, printExact, type StatusReport } from "../../client/index.ts";
 import { PROPAGATION_MS } from "../access/tokens.ts";
 import { confirm } from "../confirm.ts";
 import type { RESUME_OPTIONS } from "../lazy-options.ts";
@@ -23,20 +16,32 @@ import {
   type Terminal,
   wrap,
 } from "../shared/index.ts";
+import { findClosedPolicies } from "./closed-periods.ts";
+
+const SEQUENCES =
+  "Sequences: set each counter of order or invoice numbers above the highest number ever issued.";
 
 /** The writes that were lost are unknown, so the list is the same for every cluster. */
 const CHECKLIST: readonly string[] = [
-  "Sequences: set each counter of order or invoice numbers above the highest number ever issued.",
+  SEQUENCES,
   "Stock: correct the counters for what was sold or received since.",
   "Holds and slots: those that were open then are held again until they expire. raftally holds KEY lists them. " +
     "For a concurrency limit, KEY is POLICY:SUBJECT:slots, and raftally limit POLICY SUBJECT --event ID --release frees one slot.",
-  "Billing: send the subscriptions and grants since then again, and then the usage, with its original IDs and times.",
+  "Billing: send the subscriptions, grants and usage since then again, in the order of their times, with their original IDs and times.",
   "Erasures: repeat those since then after the resume, because an erasure waits for undelivered invoices.",
 ];
 
+/** A restore to the end of the archived log loses about a second, which can still repeat an order number. */
+const SHORT_CHECKLIST: readonly string[] = [
+  SEQUENCES,
+  "Writes: send those since then again, in the order of their times, with their original IDs and times.",
+  "Access: repeat any revocation of a token, or rotation of a webhook's secret, since then.",
+];
+
+type Pause = NonNullable<StatusReport["paused"]>;
+
 /** The state that a resume puts back into use. */
-type Review = {
-  readonly restoredFrom: string;
+type Review = Pause & {
   readonly tokens: readonly string[];
   readonly webhooks: readonly string[];
   readonly closedPolicies: readonly string[];
@@ -54,22 +59,20 @@ export function resume(parsed: ParsedBy<typeof RESUME_OPTIONS>, terminal: Termin
       terminal.out(json ? printExact({ resumed: false }) : "The cluster is not paused. Nothing was changed.");
       return EXIT.done;
     }
-    const { restoredFrom } = status.paused;
-    const closedTo = new Date((date ? Date.parse(date) : Date.now()) - (status.clockAheadMs ?? 0));
-    const closedPolicies: string[] = [];
-    for (const { name, per } of policies)
-      if (per !== undefined && (await hasClosedPeriod(client, name, restoredFrom, closedTo)))
-        closedPolicies.push(name);
+    const closedPolicies = await findClosedPolicies(client, policies, {
+      from: Date.parse(status.paused.restoredFrom),
+      to: (date ? Date.parse(date) : Date.now()) - (status.clockAheadMs ?? 0),
+    });
     const tokens = (await client.tokens()).tokens.map(({ name }) => name);
     const webhooks = (await client.webhooks.list()).map(({ name }) => name);
-    const review = { restoredFrom, tokens, webhooks, closedPolicies };
+    const review = { ...status.paused, tokens, webhooks, closedPolicies };
     if (!json || !yes) for (const line of formatReview(review)) terminal.error(line);
     if (!yes && !(await confirm(terminal, "resume", "The cluster is still paused."))) return EXIT.refused;
     await node.resume({ timeoutMs }).catch(explainFailure);
     await sleep(PROPAGATION_MS);
     terminal.out(
       json
-        ? printExact({ resumed: true, ...review, checklist: CHECKLIST })
+        ? printExact({ resumed: true, ...review, checklist: selectChecklist(review) })
         : "The cluster serves its clients and sends webhooks.",
     );
     return EXIT.done;
@@ -81,43 +84,42 @@ function explainFailure(error: unknown): never {
   throw commandFailure("The cluster may still be paused.", error.message, "the same command again");
 }
 
-async function hasClosedPeriod(
-  client: RaftallyClient,
-  policy: string,
-  closedFrom: string,
-  closedTo: Date,
-): Promise<boolean> {
-  let cursor: string | undefined;
-  try {
-    do {
-      const page = await client.usage.page({ policy, closedFrom, closedTo, cursor, limit: PAGE_MAX });
-      if (page.usage.length > 0 || page.warnings?.some(({ code }) => code === "PERIODS_EXPIRED")) return true;
-      cursor = page.cursor;
-    } while (cursor !== undefined);
-  } catch (error) {
-    // The periods of this policy never close, or the cluster time has not passed `closedFrom`.
-    if (!(error instanceof Refused && error.code === "INVALID_QUERY")) throw error;
-  }
-  return false;
+function selectChecklist({ atLogEnd }: Pause): readonly string[] {
+  return atLogEnd ? SHORT_CHECKLIST : CHECKLIST;
 }
 
-function formatReview({ restoredFrom, tokens, webhooks, closedPolicies }: Review): readonly string[] {
-  const named = (names: readonly string[], title: string, advice: string): readonly string[] =>
-    names.length === 0 ? [`${title}: none.`] : wrap(`${title}: ${printable(names.join(", "))}. ${advice}`, 0);
-  return [
-    `The cluster is paused, and lacks the writes since ${restoredFrom}.`,
-    "",
+function formatReview(review: Review): readonly string[] {
+  const { restoredFrom, atLogEnd, undone, tokens, webhooks, closedPolicies } = review;
+  const named = (names: readonly string[], title: string, advice: string): readonly string[] => {
+    if (names.length > 0) return wrap(`${title}: ${printable(names.join(", "))}. ${advice}`, 0);
+    return atLogEnd ? [] : [`${title}: none.`];
+  };
+  const access = [
     ...named(tokens, "API tokens", "Revoke again those that you have revoked since."),
     ...named(webhooks, "Webhooks", "Rotate again the secrets that you have rotated since."),
+  ];
+  const findings = [
+    ...(atLogEnd ? [] : access),
     ...named(
       closedPolicies,
       "Policies with periods that have closed since",
-      "A closed period takes no more usage, so its invoice can be short. Compare your own records with " +
+      "A closed period takes no more usage, so its invoice can be short or missing. Compare your own records with " +
         `raftally usage POLICY --closed-from ${restoredFrom}`,
     ),
+  ];
+  return [
+    `The cluster is paused, and lacks the writes since ${restoredFrom}.`,
+    ...(undone === undefined
+      ? []
+      : [
+          `The restore has undone ${countOf(undone.erasures, "erasure")} and ${countOf(undone.revocations, "revocation")}.`,
+        ]),
     "",
+    ...(findings.length === 0 ? [] : [...findings, ""]),
     "Checklist:",
-    ...CHECKLIST.flatMap((item) => wrap(item, 4).map((line, at) => (at === 0 ? `  - ${line.trim()}` : line))),
+    ...selectChecklist(review).flatMap((item) =>
+      wrap(item, 4).map((line, at) => (at === 0 ? `  - ${line.trim()}` : line)),
+    ),
     "",
   ];
 }

@@ -4,6 +4,7 @@ import { visible } from "../../base/index.ts";
 import { saveInTab } from "../live/tab-storage.ts";
 import { Footer } from "./footer.tsx";
 import { Header } from "./header.tsx";
+import { PastCard } from "./past.tsx";
 import { PauseCard } from "./pause.tsx";
 import { useAnonymousFrom, usePermissions } from "./permissions.ts";
 import type { Route } from "./route.ts";
@@ -48,6 +49,7 @@ export function App(): VNode {
       </Header>
       <main class="page" id="main" tabIndex={-1}>
         <section id="access" aria-label="Access">
+          <PastCard />
           <PauseCard />
           {showsForm && <SignIn takesFocus={showsNothing || isFormRequested} />}
           {state === "open" && isExposed && (

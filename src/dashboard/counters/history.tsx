@@ -2,6 +2,7 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import type { Counter, PeriodRange, PeriodValue } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
+import { useClock } from "../app/past.tsx";
 import { counterAddress } from "../app/route.ts";
 import { Link, navigate } from "../app/router.tsx";
 import { formatInteger } from "../format.ts";
@@ -33,6 +34,7 @@ interface HistoryProps {
 const POLL_MS = 5_000;
 
 export function History({ counterKey, selection, range, found, counter }: HistoryProps): VNode {
+  const now = useClock();
   const { base } = splitKey(counterKey);
   const own = splitKey(counter?.key ?? counterKey).period;
   const [{ data, error }, refresh] = useRead({
@@ -53,7 +55,7 @@ export function History({ counterKey, selection, range, found, counter }: Histor
       class="button small"
       type="button"
       aria-disabled={!isEnabled || data === undefined}
-      onClick={() => isEnabled && data && select(shiftRange(selection, data, direction, Date.now()))}
+      onClick={() => isEnabled && data && select(shiftRange(selection, data, direction, now()))}
     >
       {label}
     </button>
@@ -90,7 +92,7 @@ export function History({ counterKey, selection, range, found, counter }: Histor
                 <button
                   class="button small"
                   type="button"
-                  onClick={() => select(rangeAround(selection, oldest, Date.now()))}
+                  onClick={() => select(rangeAround(selection, oldest, now()))}
                 >
                   Show the oldest period
                 </button>

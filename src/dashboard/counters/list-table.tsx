@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { formatTimeSpan, visible } from "../../base/index.ts";
+import { useClock } from "../app/past.tsx";
 import { counterAddress } from "../app/route.ts";
 import { Link, navigate } from "../app/router.tsx";
 import { formatInteger } from "../format.ts";
@@ -129,11 +130,12 @@ function Value({ value, held }: Row): VNode {
   );
 }
 
-/** The time until an expiry, by the browser's clock. It renders only when its text changes. */
+/** The time until an expiry. It renders only when its text changes. */
 function Countdown({ until }: { readonly until: string }): VNode {
+  const now = useClock();
   const isVisible = useIsVisible();
   const [ticks, setTicks] = useState(0);
-  const leftMs = Math.max(0, Date.parse(until) - Date.now());
+  const leftMs = Math.max(0, Date.parse(until) - now());
   useEffect(() => {
     if (!isVisible || leftMs === 0) return;
     const stepMs = leftMs < 120_000 ? 1_000 : 60_000;

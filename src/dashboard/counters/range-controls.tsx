@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { useMemo, useRef } from "preact/hooks";
 import type { PeriodUnit } from "../../client/index.ts";
+import { useClock } from "../app/past.tsx";
 import { formatInteger } from "../format.ts";
 import { describeSeries, offsetMinutes, type Selection, type Series, seriesId, UNITS } from "./periods.ts";
 
@@ -17,6 +18,7 @@ const ALL_SERIES: readonly Series[] = Object.keys(UNITS).map((per) => ({ per: pe
 const DATE = /^\d{4}-\d\d-\d\d$/;
 
 export function RangeControls({ selection, found = ALL_SERIES, shown, onSelect }: RangeControlsProps): VNode {
+  const now = useClock();
   const { per, anchor, zone, last, from, to } = selection;
   const series = new Map([...found, selection].map((one) => [seriesId(one), one]));
   const zones = useMemo(() => zoneOptions(zone), [zone]);
@@ -26,7 +28,7 @@ export function RangeControls({ selection, found = ALL_SERIES, shown, onSelect }
     onSelect({ per: chosen.per, anchor: chosen.anchor, zone });
   };
   const chooseRange = (count: string): void => {
-    const [first, end] = (shown ?? [Date.now(), Date.now()]).map((time) => localDate(time, zone));
+    const [first, end] = (shown ?? [now(), now()]).map((time) => localDate(time, zone));
     // A range has at most 1,500 periods, which is only one day of minutes.
     const dates = { from: per === "minute" ? end : first, to: end };
     onSelect({ per, anchor, zone, ...(count === "dates" ? dates : { last: count, to: last && to }) });

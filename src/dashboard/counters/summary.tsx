@@ -2,6 +2,7 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { formatTimeSpan, visible } from "../../base/index.ts";
 import type { Counter } from "../../client/index.ts";
+import { useClock } from "../app/past.tsx";
 import type { Permissions } from "../app/permissions.ts";
 import { counterAddress, limitsAddress, subjectAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
@@ -153,13 +154,14 @@ function Facts({ revision, expiresAt }: Counter): VNode {
 }
 
 function TimeLeft({ until }: { readonly until: string }): VNode {
-  const describe = (): string => `in ${formatTimeSpan(Math.max(0, Date.parse(until) - Date.now()))}`;
+  const now = useClock();
+  const describe = (): string => `in ${formatTimeSpan(Math.max(0, Date.parse(until) - now()))}`;
   const [text, setText] = useState(describe);
   useLayoutEffect(() => {
     setText(describe());
     const timer = setInterval(() => document.hidden || setText(describe()), 1_000);
     return () => clearInterval(timer);
-  }, [until]);
+  }, [until, now]);
   return <>{text}</>;
 }
 

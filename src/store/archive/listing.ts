@@ -113,13 +113,15 @@ export function listStretches(folder: string): Stretch[] {
 
 /**
  * Returns a file's frames. If the file was open when it was listed, they may go beyond `file.end`.
+ * @param through - the last index that the caller needs. If it is given, damage after that index is no error.
  * @throws {BackupError} if they do not reach `file.end`.
  */
-export function readFrames(file: LogFile): readonly Frame[] {
+export function readFrames(file: LogFile, through: number = Number.POSITIVE_INFINITY): readonly Frame[] {
   const { frames = [] } = decodeLog(readListed(file), file.path) ?? {};
   const { index, chain, time } = file.end;
   const hasPosition = [file.start, ...frames].some((at) => at.index === index && at.chain === chain);
   if (hasPosition && (time === 0 || frames.some((frame) => frame.time === time))) return frames;
   const intact = frames.at(-1)?.index ?? file.start.index;
+  if (intact >= through) return frames;
   throw new BackupError("damaged", `${file.path} is damaged, cut or deleted after log index ${intact}.`);
 }

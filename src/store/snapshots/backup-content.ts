@@ -1,6 +1,7 @@
 /** The reads that writing, extracting and diagnosing a backup have in common. */
 
 import type { FileHandle } from "node:fs/promises";
+import type { Totals } from "../../state-machine/index.ts";
 import { openToRead, readMeta } from "../state/sqlite-schema.ts";
 
 /** The size of each read. It is small enough that hashing one chunk does not block the event loop noticeably. */
@@ -20,10 +21,7 @@ export async function* readChunks(
   }
 }
 
-export function readTotals(
-  path: string,
-  clusterId: string,
-): { readonly counters: number; readonly revision: number } {
+export function readTotals(path: string, clusterId: string): Totals {
   const database = openToRead(path);
   try {
     return readMeta(database, clusterId).totals;

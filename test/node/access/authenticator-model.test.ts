@@ -74,6 +74,6 @@ it("identify, find and confirm agree with the model after each change of the rul
     await Promise.all(checks);
     const advised = CLIENTS.filter((client) => access.findAdvice(client) !== undefined);
     expect(advised).toEqual(stored.has("access") ? [] : [stranger()]);
-    expect(access.pausedAt).toBe(stored.has("paused") ? 1_000 : undefined);
+    expect(access.pause?.time).toBe(stored.has("paused") ? 1_000 : undefined);
   }
 });
