@@ -215,7 +215,13 @@ describe("raftally delete with --prefix or --match", () => {
     expect(await run("delete --prefix tokens: --dry-run")).toMatchObject({ exitCode: 1, out: "" });
     expect(await run("delete --match *:acme:* --yes")).toMatchObject({
       exitCode: 1,
-      error: expect.toBeMessage("delete: periods", "1 period", "raftally erase", "raftally policy reset"),
+      error: expect.toBeMessage(
+        "delete: periods",
+        "1 period",
+        "raftally erase",
+        "raftally policy reset",
+        "raftally policy delete tokens",
+      ),
     });
     expect((await run("delete --prefix a: --yes")).out).toContain("1,000");
     for (const prefix of ["api:", "visits:", "tokens:acme:n"])

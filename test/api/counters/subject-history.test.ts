@@ -14,7 +14,11 @@ it("follows a subject from calendar months to the months of its anchor, and has 
   await api.ok("PUT", "/v1/plans/pro", { limits: { tokens: { max: 1_000 } } });
   await api.record("a", 5);
   api.goTo("2030-01-20T00:00:05Z");
-  await api.ok("PATCH", "/v1/subjects/acme", { plan: "pro", anchor: "2030-01-20T00:00:00Z" });
+  await api.ok("PATCH", "/v1/subjects/acme", {
+    plan: "pro",
+    anchor: "2030-01-20T00:00:00Z",
+    asOf: "2030-01-20T00:00:00Z",
+  });
   api.goTo("2030-01-21T00:00:00Z");
   await api.record("b", 7);
   api.goTo("2030-03-25T00:00:00Z");
