@@ -51,7 +51,7 @@ it("renewing a concurrency slot postpones its expiry, and renewing an expired sl
   expect(await api.refusal("POST", "/v1/limit", renewal)).toBe("HOLD_NOT_FOUND");
 });
 
-it("a retried check whose concurrency slot has expired is refused until a slot is free, although its hold on a rate limit remains", async () => {
+it("a retried check whose concurrency slot has expired is refused until a slot is free, and then counts again in a fixed window", async () => {
   await api.put("api", { max: 9, window: "1h" });
   const job = { subject: "acme", event: "a", hold: "1m", limits: [{ policy: "api" }, { policy: "jobs" }] };
   await api.limit(job);
@@ -61,7 +61,7 @@ it("a retried check whose concurrency slot has expired is refused until a slot i
   await api.passTo("2030-01-10T12:04:00Z");
   expect(await api.limit(job)).toMatchObject({
     slot: { id: "a" },
-    limits: [{ used: 0, held: 1 }, { used: 1 }],
+    limits: [{ used: 1, held: 1 }, { used: 1 }],
   });
 });
 
