@@ -16,6 +16,7 @@ export function wrapStore(store: NodeStore, failpoint: Failpoint): NodeStore {
   };
   return {
     recovered: store.recovered,
+    lastSkipped: store.lastSkipped,
     load: store.load,
     releaseRecovered: () => store.releaseRecovered(),
     write: async (write) => {

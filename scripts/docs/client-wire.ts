@@ -115,6 +115,7 @@ const DECODED = {
   ChangeRecord: RESPONSES.ChangeRecord,
   ChangeRecords: RESPONSES.ChangeRecords,
   LastBackup: RESPONSES.LastBackup,
+  BackupLog: RESPONSES.BackupLog,
   BackupStatus: RESPONSES.BackupStatus,
   Problem: RESPONSES.Problem,
   WatchOpened: EVENTS.WatchOpened,

@@ -71,7 +71,7 @@ const NO_TRAFFIC: Traffic = { log: { appends: 0, entries: 0, bytes: 0 }, peers: 
 
 /** The components of a running node that telemetry reads. */
 export interface TelemetryParts {
-  readonly reducer: Pick<NodeReducer, "status" | "diskSpace">;
+  readonly reducer: Pick<NodeReducer, "status" | "diskSpace"> & Partial<Pick<NodeReducer, "logCoverage">>;
   readonly store: Pick<NodeStore, "recovered" | "diskBytes" | "logWritten">;
   readonly transport: Pick<Transport, "sentToPeers">;
   readonly tickMs: number;
@@ -177,6 +177,7 @@ export class Telemetry implements TelemetrySource {
       traffic: this.#traffic(),
       diskSpace: this.diskSpace,
       diskBytes,
+      logCoverage: this.#parts?.reducer.logCoverage,
       durations: {
         fsync: fsync.read(),
         apply: apply.read(),

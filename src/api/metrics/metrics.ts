@@ -10,7 +10,7 @@ import type { ConnectionUse, Overload } from "../../node/connections/index.ts";
 import { type LimitActivity, type NodeService, parseWebhooks, threadUse } from "../../node/service/index.ts";
 import type { ApiContext, ApiHandler, Route } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
-import { BACKUP_SETTING, parseSchedule } from "../streams/backup.ts";
+import { BACKUP_SETTING, describeLog, parseSchedule } from "../streams/backup.ts";
 import { sumConnections } from "./connection-metrics.ts";
 import { INLINE_RULE, LimitCounts, sumChecks } from "./limit-counts.ts";
 import {
@@ -169,6 +169,7 @@ export class Metrics {
       recentKeys: sumCounts(withCounters ? http.flatMap(({ recentKeys }) => recentKeys ?? []) : []),
       limitChecks: sumChecks(policies.map(({ policy, total }) => [label(policy), total])),
       backupSchedule: parseSchedule(settings.get(BACKUP_SETTING)),
+      backupLog: describeLog(settings.get(BACKUP_SETTING), measures),
       webhooks: this.#service.cluster.view.isLeader ? parseWebhooks(settings) : [],
       tokenExpiriesMs: [...accessOf(settings).tokens.values()].flatMap(({ createdMs, expiresMs }) =>
         expiresMs !== undefined && isTokenExpiryReported(createdMs, expiresMs, Date.now()) ? expiresMs : [],

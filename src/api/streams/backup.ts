@@ -1,7 +1,8 @@
 /** Streams a backup, which is a consistent copy of this node's state, and reads the settings about backups. */
 
 import type { BackupStream } from "../../node/index.ts";
-import type { Backup } from "../../node/service/index.ts";
+import type { ResponseBody } from "../../node/schemas/index.ts";
+import type { Backup, LogCoverage, NodeMeasures } from "../../node/service/index.ts";
 import { ownProperty } from "../request/json.ts";
 
 /** Writes a backup file. Tests pass their own writer so that they need no store. */
@@ -27,6 +28,31 @@ export interface BackupSchedule {
 export function parseSchedule(text: string = "{}"): BackupSchedule | undefined {
   const [due, oneOff] = ["due", "oneOff"].map((name) => ownProperty(JSON.parse(text), name));
   return typeof due === "number" ? { due, ...(typeof oneOff === "number" && { oneOff }) } : undefined;
+}
+
+/** The field `log` of `BACKUP_SETTING`. A job that only sets the due time removes it, and is then not expected to copy the log. */
+interface LogReport extends LogCoverage {
+  readonly selfTestMs?: number;
+  readonly selfTestFailed?: boolean;
+}
+
+export type LogStatus = NonNullable<ResponseBody<"BackupStatus">["log"]>;
+
+/** The stored report is up to a minute old. A node that the schedule polls has one that is a few seconds old. */
+export function describeLog(
+  text: string | undefined,
+  { status, logCoverage }: NodeMeasures,
+): LogStatus | undefined {
+  const report = ownProperty(JSON.parse(text ?? "{}"), "log") as LogReport | undefined;
+  if (report === undefined) return undefined;
+  const now = Date.now() - (status.clockAheadMs ?? 0);
+  const lagMs = (stored: number, polled = 0): number => Math.max(0, now - Math.max(stored, polled));
+  const { copiedUntil, shippedUntil, ...selfTest } = report;
+  return {
+    lagMs: lagMs(copiedUntil, logCoverage?.copiedUntil),
+    ...(shippedUntil !== undefined && { shippedLagMs: lagMs(shippedUntil, logCoverage?.shippedUntil) }),
+    ...selfTest,
+  };
 }
 
 export const LAST_BACKUP_SETTING = "last-backup";

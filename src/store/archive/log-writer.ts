@@ -7,6 +7,9 @@ import { formatLogName } from "./file-names.ts";
 import { listLogNames } from "./listing.ts";
 import { advanceEnd, decodeLog, encodeStart, type LogEnd, type LogStart } from "./log-format.ts";
 
+/** Only the owner may read the log, like a backup, because it has the secrets of webhooks. */
+const FILE_MODE = 0o600;
+
 interface OpenFile {
   readonly createdAt: number;
   readonly handle: DiskFile;
@@ -83,7 +86,7 @@ export class LogWriter {
     const createdAt = Math.max(Date.now(), this.#lastCreatedAt + 1);
     this.#lastCreatedAt = createdAt;
     const header = encodeStart(start);
-    const handle = await this.#disk.create(this.#path(createdAt));
+    const handle = await this.#disk.create(this.#path(createdAt), FILE_MODE);
     try {
       await handle.write(header, 0);
       await this.#disk.syncDirectory(this.#folder);

@@ -10,6 +10,8 @@ import type {
   FollowOptions,
   LeaderReportResult,
   LimitActivity,
+  LogRequest,
+  LogResult,
   MemberLimitActivity,
   MemberMetrics,
   MemberRefusal,
@@ -377,6 +379,12 @@ export class MemoryService implements NodeService {
   async backup(): Promise<BackupResult> {
     if (this.backupResult === undefined) throw new Error("this test has no backup");
     return this.backupResult;
+  }
+
+  async readLog({ after = { index: 0, chain: 0 } }: LogRequest): Promise<LogResult> {
+    const origin = { clusterId: "test", incarnations: [], skipped: 0 };
+    const head = { ...after, applied: after.index, digest: 0, time: 0 };
+    return { kind: "log", status: "ok", ...origin, ...head, entries: new Uint8Array() };
   }
 
   checks(): readonly Check[] {

@@ -1,4 +1,12 @@
-import { copyFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
@@ -25,7 +33,7 @@ afterEach(() => {
 function readTexts(): string[] {
   return listStretches(folder).map(({ files }) =>
     files
-      .flatMap(readFrames)
+      .flatMap((file) => readFrames(file))
       .flatMap(decodeEntries)
       .map((entry) => (entry.kind === "command" ? Buffer.from(entry.data).toString() : ""))
       .join(""),
@@ -97,6 +105,11 @@ describe("the archived log's files", () => {
     const writer = await LogWriter.open(folder);
     await writeFile(writer, { ...(await writeFile(writer, START, "a")), ...change }, "b");
     expect(readTexts()).toEqual(expected);
+  });
+
+  it("are readable only by their owner", async () => {
+    await writeFile(await LogWriter.open(folder), START, "a");
+    expect(listLogNames(folder).map(({ path }) => statSync(path).mode & 0o777)).toEqual([0o600]);
   });
 
   it("stay in order when the clock goes back between two runs", async () => {
