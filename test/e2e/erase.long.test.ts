@@ -5,7 +5,10 @@ import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { ProcessCluster, SOURCE_EXECUTABLE } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
+import { listStretches, readFrames } from "../../src/store/archive/listing.ts";
+import { decodeEntries } from "../../src/store/archive/log-format.ts";
 import { run } from "../cli/processes.ts";
+import { makeFolder, SAVED, startSchedule, stopSchedule } from "../cli/serve/schedule-kit.ts";
 import { ROOT } from "../support/build-once.ts";
 import { requires } from "../support/capability.ts";
 import { findInFiles } from "../support/find-in-files.ts";
@@ -215,6 +218,15 @@ async function searchBackup(cluster: ProcessCluster, texts: readonly string[], e
   return { file, found: texts.filter((text) => bytes.includes(text)) };
 }
 
+/** Returns the texts that are in a schedule's backups, or in its compressed log. */
+function searchArchive(folder: string, texts: readonly string[]): string[] {
+  const frames = listStretches(folder).flatMap(({ files }) => files.flatMap((file) => readFrames(file)));
+  const log = Buffer.concat(
+    frames.flatMap(decodeEntries).flatMap((entry) => (entry.kind === "command" ? [entry.data] : [])),
+  );
+  return texts.filter((text) => log.includes(text) || findInFiles(folder, text).length > 0);
+}
+
 async function expectReleasedCommands(cluster: ProcessCluster, traces: readonly string[]): Promise<void> {
   const fromCluster = ["export", "--format", "csv", "--url", cluster.node("n2").url, "--token", OPERATOR];
   const exported = await runCommand(fromCluster);
@@ -241,6 +253,9 @@ it(
     const receiver = await Receiver.start();
     const webhook = { url: receiver.url, from: "2030-01-01T00:00:00Z" };
     receiver.secret = String((await succeed(url, "POST /v1/webhooks", webhook))["secret"]);
+    const archive = makeFolder();
+    const schedule = startSchedule(archive, cluster.urls, "--token", OPERATOR);
+    await schedule.until(SAVED);
     await createRules(url);
     for (const customer of [SHORT, LONGER]) await useOldRules(url, customer);
     await retireRules(url, [SHORT, LONGER]);
@@ -263,6 +278,13 @@ it(
     expect(searchDisks(cluster, traces).filter(([, files]) => files.length === 0)).toEqual([]);
     await followManual(cluster);
     expect(searchDisks(cluster, traces).filter(([, files]) => files.length > 0)).toEqual([]);
+    await stopSchedule(schedule);
+    expect(searchArchive(archive, traces)).toContain(LONGER.subject);
+    const newArchive = makeFolder();
+    const newSchedule = startSchedule(newArchive, cluster.urls, "--token", OPERATOR);
+    await newSchedule.until(SAVED);
+    await stopSchedule(newSchedule);
+    expect(searchArchive(newArchive, traces)).toEqual([]);
     await expectReleasedCommands(cluster, traces);
 
     // A node that needs the entries which its peers have dropped gets a snapshot.

@@ -10,10 +10,10 @@ import type { NodeClient } from "../../client/index.ts";
 import { diskBytes } from "../../node/index.ts";
 import { commandFailure } from "../shared/index.ts";
 
-type NodeDisk = Readonly<Record<"neededBytes" | "totalBytes" | "freeBytes", number>>;
+export type NodeDisk = Readonly<Record<"stateBytes" | "neededBytes" | "totalBytes" | "freeBytes", number>>;
 
 /** The backup, and the database and the snapshot of its test restore. */
-const COPIES = 3;
+export const COPIES = 3;
 const METRICS_TIMEOUT_MS = 3_000;
 /** A node measures its disk every second, so its latest result lies within the range of 2 s of samples. */
 const SAMPLING = { count: 40, intervalMs: 50, toleranceBytes: 1_048_576 } as const;
@@ -35,7 +35,11 @@ export async function checkBackupSpace(node: NodeClient, folder: string, stop: A
   );
 }
 
-async function hasSameFreeSpace(node: NodeClient, folder: string, stop: AbortSignal): Promise<boolean> {
+export async function hasSameFreeSpace(
+  node: NodeClient,
+  folder: string,
+  stop: AbortSignal,
+): Promise<boolean> {
   const { count, intervalMs, toleranceBytes } = SAMPLING;
   const samples: number[] = [];
   while (samples.length < count && !stop.aborted) {
@@ -46,14 +50,15 @@ async function hasSameFreeSpace(node: NodeClient, folder: string, stop: AbortSig
   return Math.max(Math.min(...samples) - reported, reported - Math.max(...samples)) <= toleranceBytes;
 }
 
-async function fetchDisk(node: NodeClient, signal: AbortSignal): Promise<NodeDisk> {
+export async function fetchDisk(node: NodeClient, signal: AbortSignal): Promise<NodeDisk> {
   const text = await node.metrics({ signal, timeoutMs: METRICS_TIMEOUT_MS }).catch(() => "");
   const metrics = new MetricsText(text);
   const bytes = (name: string): number => metrics.value(`raftally_${name}_bytes`);
-  const neededBytes = COPIES * bytes("state_used") + bytes("disk_reserve");
-  return { neededBytes, totalBytes: bytes("disk_size"), freeBytes: bytes("disk_free") };
+  const stateBytes = bytes("state_used");
+  const neededBytes = COPIES * stateBytes + bytes("disk_reserve");
+  return { stateBytes, neededBytes, totalBytes: bytes("disk_size"), freeBytes: bytes("disk_free") };
 }
 
-function measureDisk(folder: string): Promise<ReturnType<typeof diskBytes>> {
+export function measureDisk(folder: string): Promise<ReturnType<typeof diskBytes>> {
   return statfs(folder).then(diskBytes, () => ({ freeBytes: Number.NaN, totalBytes: Number.NaN }));
 }

@@ -1,17 +1,21 @@
 /** Scheduled backups of a real node whose data is on a small file system. */
 
 import { execFileSync, spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { readdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, it, onTestFinished, type TestContext } from "vitest";
 import { EXECUTABLE, ProcessCluster } from "../../../chaos/index.ts";
 import { checkBackupSpace } from "../../../src/cli/serve/backup-space.ts";
 import { NodeClient } from "../../../src/client/index.ts";
+import { listStretches } from "../../../src/store/index.ts";
 import { temporaryDirectory } from "../../store/real-log.ts";
 import { requires } from "../../support/capability.ts";
 import { until } from "../../support/until.ts";
 import { raftally } from "../terminal.ts";
+import * as kit from "./schedule-kit.ts";
 
 const MIB = 1_048_576;
 const DISK_MIB = 64;
@@ -44,13 +48,13 @@ async function startNode(disk: string): Promise<string> {
   return cluster.node("n1").url;
 }
 
-function startSchedule(folder: string, url: string) {
+function startSchedule(folder: string, url: string, every: string = "1s") {
   const child = spawn(process.execPath, [
     EXECUTABLE,
     "backup",
     folder,
     "--every",
-    "1s",
+    every,
     "--keep",
     "1",
     "--url",
@@ -129,4 +133,84 @@ it.for([
   const check = checkBackupSpace(node, mountDisk(context), context.signal);
   if (isAllowed) await expect(check).resolves.toBeUndefined();
   else await expect(check).rejects.toMatchObject({ name: "CommandFailure" });
+});
+
+/** Adds about a MiB of log that does not compress, and leaves the state as it was. */
+async function growLog(url: string): Promise<void> {
+  for (let n = 0; n < 24; n++) {
+    const keys = Array.from({ length: 350 }, () => randomBytes(125).toString("hex"));
+    const body = JSON.stringify({ operations: keys.map((key) => ({ op: "delete", key })) });
+    const response = await fetch(`${url}/v1/batch`, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body,
+    });
+    expect(response.status, await response.text()).toBe(200);
+  }
+}
+
+it("a schedule survives a volume without a free byte, even at its start, and then continues without a gap", {
+  timeout: 300_000,
+}, async (context) => {
+  const volume = mountDisk(context, 16);
+  const cluster = await kit.startCluster({ size: 1 });
+  const first = kit.startSchedule(volume, cluster.urls);
+  await first.until(kit.SAVED);
+  await kit.awaitCopy(cluster, volume);
+  fill(volume, 0);
+  await growLog(cluster.node("n1").url);
+  await first.until(/NOT being copied/);
+  first.child.kill("SIGKILL");
+  await first.ended;
+  rmSync(join(volume, "ballast"));
+  rmSync(join(volume, "lock-journal"), { force: true });
+  fill(volume, 0);
+  const second = kit.startSchedule(volume, cluster.urls);
+  await second.until(/NOT being copied/);
+  rmSync(join(volume, "ballast"));
+  const index = await kit.awaitCopy(cluster, volume);
+  expect(await kit.stopSchedule(second)).toBe(0);
+  expect([listStretches(volume).length, kit.listFiles(volume, ".backup").length]).toEqual([1, 1]);
+  expect((await kit.replayAll(volume)).index).toBeGreaterThanOrEqual(index);
+});
+
+it("on a volume that is too small for the log, a schedule gives up the log for a backup, but not while the cluster is down", {
+  timeout: 300_000,
+}, async (context) => {
+  const volume = mountDisk(context, 16);
+  const cluster = await kit.startCluster({ size: 1 });
+  const first = kit.startSchedule(volume, cluster.urls);
+  await first.until(kit.SAVED);
+  await growLog(cluster.node("n1").url);
+  await growLog(cluster.node("n1").url);
+  await kit.awaitCopy(cluster, volume);
+  await kit.stopSchedule(first);
+  const logs = kit.listFiles(volume, ".log");
+  fill(volume, 0);
+
+  await cluster.terminate("n1");
+  const second = kit.startSchedule(volume, cluster.urls, "--every", "1s");
+  await until(() => kit.countMatches(second, /No node responded/) >= 2, "two failed backups");
+  expect(kit.listFiles(volume, ".log")).toEqual(logs);
+  await kit.stopSchedule(second);
+  await cluster.startNode("n1");
+  const third = kit.startSchedule(volume, cluster.urls, "--every", "1s");
+  await third.until(kit.SAVED);
+  expect(kit.listFiles(volume, ".log")).not.toContain(logs[0]);
+  expect(kit.listFiles(volume, ".backup").length).toBeGreaterThanOrEqual(2);
+});
+
+it("on the node's disk, the log stops before the node's reserve", { timeout: 300_000 }, async (context) => {
+  const disk = mountDisk(context);
+  const url = await startNode(disk);
+  const folder = join(disk, "backups");
+  const run = startSchedule(folder, url, "6h");
+  await until(() => run.out !== "", "a backup");
+  fill(disk, RESERVE_MIB + 2);
+  const write = (): Promise<Response> => fetch(`${url}/v1/counters/visits/increment`, { method: "POST" });
+  await until(async () => {
+    expect((await write()).status).toBe(200);
+    await sleep(200);
+    return run.error.includes("NOT being copied");
+  }, "the log's copy pauses");
 });

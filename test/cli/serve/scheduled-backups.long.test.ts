@@ -1,7 +1,7 @@
 /** `raftally backup --every`, as a process of its own, against a server that has the backup of a real node. */
 
 import { spawn, spawnSync } from "node:child_process";
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -89,7 +89,7 @@ it("backup --every verifies each backup, runs --then, keeps the newest, and cont
 
   child.kill("SIGTERM");
   expect(await ended).toBe(0);
-  const kept = readdirSync(folder);
+  const kept = readdirSync(folder).filter((name) => name !== "lock");
   expect(kept).toEqual(handed().slice(-2));
   expect(await readBackup(join(folder, kept[0] ?? ""))).toMatchObject({ counters: 2 });
 });
@@ -156,7 +156,7 @@ it("backup --every reads a --secret-file that is a named pipe once, and reuses t
   expect(credentials.slice(0, 2)).toEqual(Array(2).fill(`Bearer ${operatorToken(secret)}`));
 });
 
-it("backup --every backs up at once despite a future-dated backup, removes stale partial files, and exits on SIGTERM while --then hangs", async () => {
+it("backup --every backs up at once despite a future-dated backup, removes partial files, and exits on SIGTERM while --then hangs", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
   const { file } = await oldBackup(directory.path, 40);
@@ -166,7 +166,6 @@ it("backup --every backs up at once despite a future-dated backup, removes stale
   const left = ["raftally-2020-01-01T00-00-00Z.backup.part", ".raftally-trial-x"];
   mkdirSync(join(folder, ".raftally-trial-x"), { recursive: true });
   for (const name of [future, left[0] ?? ""]) writeFileSync(join(folder, name), "x");
-  for (const name of left) utimesSync(join(folder, name), 1, 1);
   const flags = ["--every", "6h", "--keep", "1", "--then", "echo handed; sleep 600", "--url", url];
   const child = spawn(process.execPath, [EXECUTABLE, "backup", folder, ...flags], { detached: true });
   ends.push(() => process.kill(-(child.pid ?? 0), "SIGKILL"));
@@ -176,7 +175,7 @@ it("backup --every backs up at once despite a future-dated backup, removes stale
   });
   const ended = new Promise((resolve) => child.once("exit", resolve));
   await until(() => said.includes("handed"), "the command");
-  const names = readdirSync(folder);
+  const names = readdirSync(folder).filter((name) => !name.startsWith("lock"));
   expect(names).toHaveLength(2);
   expect(names).toContain(future);
   child.kill("SIGTERM");
@@ -217,7 +216,11 @@ it("backup --every exits with 1 if its target is a file instead of a directory",
 it.each([
   ["--keep", "2"],
   ["--then", "true"],
+  ["--then-log", "true"],
 ])("backup refuses %s without --every", async (...option) => {
   const { exitCode, error } = await raftally(["backup", "shop.backup", ...option]);
-  expect([exitCode, error]).toEqual([2, expect.stringContaining("--keep and --then need --every")]);
+  expect([exitCode, error]).toEqual([
+    2,
+    expect.stringContaining("--keep, --then and --then-log need --every"),
+  ]);
 });

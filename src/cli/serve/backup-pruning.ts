@@ -1,0 +1,55 @@
+/** Chooses the files that a backup schedule deletes. It never chooses a file of another cluster, or of the one before a restore. */
+
+import { backupOrigin, type LogFile, type Origin, relate, type StoredBackup } from "../../node/index.ts";
+
+export interface Inventory {
+  /** Oldest first. */
+  readonly backups: readonly StoredBackup[];
+  /** The finished files, oldest first. */
+  readonly logs: readonly LogFile[];
+}
+
+export interface Retention {
+  readonly keep: number;
+  readonly everyMs: number;
+}
+
+/** A backup that a wrong clock has dated in the future is omitted, so that it does not count for `--keep`. */
+export function selectOwn({ backups, logs }: Inventory, origin: Origin, now: number): Inventory {
+  return {
+    backups: backups.filter(
+      ({ manifest, createdAt }) => createdAt <= now && relate(backupOrigin(manifest), origin) === "same",
+    ),
+    logs: logs.filter(({ start }) => relate(start, origin) === "same"),
+  };
+}
+
+/** Returns the backups beyond the latest `keep`. */
+export function listSurplus({ backups }: Inventory, keep: number): readonly StoredBackup[] {
+  return backups.slice(0, -keep);
+}
+
+/** Returns the log files that a replay from `index` does not need. */
+export function listLogsBefore({ logs }: Inventory, index: number): readonly LogFile[] {
+  return logs.filter(({ end }) => end.index < index);
+}
+
+/**
+ * A backup must be both surplus and old, or the extra backups after gaps would displace the regular ones.
+ * @param latestIndex - the index of the latest backup, which a `--then` command may have moved away.
+ */
+export function listExpired(
+  own: Inventory,
+  { keep, everyMs }: Retention,
+  latestIndex: number,
+  now: number,
+): readonly (StoredBackup | LogFile)[] {
+  // The half interval allows for backups that start a little late.
+  const expired = listSurplus(own, keep).filter(({ createdAt }) => now - createdAt > (keep - 0.5) * everyMs);
+  const kept = own.backups.filter((backup) => !expired.includes(backup));
+  const oldestIndex = kept.reduce(
+    (oldest, { manifest }) => Math.min(oldest, manifest.meta.index),
+    latestIndex,
+  );
+  return [...expired, ...listLogsBefore(own, oldestIndex)];
+}
