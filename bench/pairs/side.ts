@@ -18,7 +18,7 @@ const BATCH_KEYS = 1_000;
 export type CpuTimes = Readonly<Record<(typeof NODE_COLUMNS)[number], number>>;
 
 /** The CPU time of each live thread, in µs. Unlike `stat`, `schedstat` is not rounded to ticks. */
-function readThreads(pid: number | undefined): { readonly name: string; readonly us: number }[] {
+export function readThreads(pid: number | undefined): { readonly name: string; readonly us: number }[] {
   return readdirSync(`/proc/${pid}/task`).flatMap((thread) => {
     const read = (file: string): string => readFileSync(`/proc/${pid}/task/${thread}/${file}`, "utf8");
     try {
@@ -30,7 +30,7 @@ function readThreads(pid: number | undefined): { readonly name: string; readonly
   });
 }
 
-function sumThreads(threads: ReturnType<typeof readThreads>, namePart: string = ""): number {
+export function sumThreads(threads: ReturnType<typeof readThreads>, namePart: string = ""): number {
   return threads.reduce((sum, { name, us }) => (name.includes(namePart) ? sum + us : sum), 0);
 }
 
