@@ -45,6 +45,12 @@ tests:
         values: '100e9x240'
       - series: 'raftally_backup_due_timestamp_seconds{job="raftally", instance="127.0.0.1:4000"}'
         values: '2e9x240'
+      - series: 'raftally_backup_log_lag_seconds{job="raftally", instance="127.0.0.1:4000", copy="directory"}'
+        values: '2x240'
+      - series: 'raftally_backup_log_lag_seconds{job="raftally", instance="127.0.0.1:4000", copy="then-log"}'
+        values: '125x240'
+      - series: 'raftally_backup_self_test_failed{job="raftally", instance="127.0.0.1:4000"}'
+        values: '0x240'
       - series: 'raftally_certificate_expiry_timestamp_seconds{job="raftally", instance="127.0.0.1:4000"}'
         values: '2e9x240'
       - series: 'raftally_token_expiry_timestamp_seconds{job="raftally", instance="127.0.0.1:4000"}'
@@ -303,6 +309,12 @@ tests:
         exp_alerts: []
       - eval_time: 20m
         alertname: RaftallyBackupMissing
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: RaftallyBackupLogBehind
+        exp_alerts: []
+      - eval_time: 20m
+        alertname: RaftallyBackupSelfTestFailed
         exp_alerts: []
       - eval_time: 20m
         alertname: RaftallyWebhookBehind
@@ -910,6 +922,44 @@ tests:
           - exp_labels: { severity: "warning", job: "raftally" }
             exp_annotations:
               summary: "A backup of raftally is overdue by 9m 0s."
+
+  # RaftallyBackupLogBehind: --then-log fails, while the second node is cut off and knows nothing of the directory's progress.
+  - interval: 5s
+    input_series:
+      - series: 'raftally_backup_log_lag_seconds{job="raftally", instance="127.0.0.1:4000", copy="directory"}'
+        values: '2x240'
+      - series: 'raftally_backup_log_lag_seconds{job="raftally", instance="127.0.0.1:4001", copy="directory"}'
+        values: '30+5x240'
+      - series: 'raftally_backup_log_lag_seconds{job="raftally", instance="127.0.0.1:4000", copy="then-log"}'
+        values: '0+5x240'
+      - series: 'raftally_backup_log_lag_seconds{job="raftally", instance="127.0.0.1:4001", copy="then-log"}'
+        values: '30+5x240'
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: RaftallyBackupLogBehind
+        exp_alerts: []
+      - eval_time: 10m
+        alertname: RaftallyBackupLogBehind
+        exp_alerts:
+          - exp_labels: { severity: "warning", job: "raftally", copy: "then-log" }
+            exp_annotations:
+              summary: "A restore of raftally from the then-log copy would lose 10m 0s of writes."
+
+  # RaftallyBackupSelfTestFailed
+  - interval: 5s
+    input_series:
+      - series: 'raftally_backup_self_test_failed{job="raftally", instance="127.0.0.1:4000"}'
+        values: '0x80 1x160'
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: RaftallyBackupSelfTestFailed
+        exp_alerts: []
+      - eval_time: 10m
+        alertname: RaftallyBackupSelfTestFailed
+        exp_alerts:
+          - exp_labels: { severity: "warning", job: "raftally" }
+            exp_annotations:
+              summary: "The previous backup of raftally and its log could not be replayed into the last backup."
 
   # RaftallyWebhookBehind
   - interval: 5s

@@ -226,6 +226,19 @@ groups:
         annotations:
           summary: "A backup of {{ $labels.job }} is overdue by {{ $value | humanizeDuration }}."
 
+      - alert: RaftallyBackupLogBehind
+        expr: min by (job, copy) (raftally_backup_log_lag_seconds) > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A restore of {{ $labels.job }} from the {{ $labels.copy }} copy would lose {{ $value | humanizeDuration }} of writes."
+
+      - alert: RaftallyBackupSelfTestFailed
+        expr: min by (job) (raftally_backup_self_test_failed) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The previous backup of {{ $labels.job }} and its log could not be replayed into the last backup."
+
       - alert: RaftallyWebhookBehind
         expr: raftally_webhook_lag_seconds > 900
         labels: { severity: warning }

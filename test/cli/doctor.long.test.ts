@@ -433,6 +433,21 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     for (const section of report.sections) expect(ENTRIES).toContain(section);
   });
 
+  const lag = (copy: string, seconds: number): string =>
+    `raftally_backup_log_lag_seconds{copy="${copy}"} ${seconds}\n`;
+  const current = lag("directory", 1.2);
+
+  it.each([
+    ["nothing if one node has a recent report of the log's copy", lag("directory", 900), current, []],
+    ["a log that is not copied", lag("directory", 900), lag("directory", 400), ["backup-log-behind"]],
+    ["a failing --then-log", "", current + lag("then-log", 400), ["backup-log-behind"]],
+    ["a failed self-test", "", `${current}raftally_backup_self_test_failed 1\n`, ["backup-self-test-failed"]],
+    ["a slow replay", "", `${current}raftally_backup_self_test_seconds 901\n`, ["backup-replay-slow"]],
+  ])("reports %s", async (_, others, last, codes) => {
+    const nodes = WELL.map((node, at) => ({ ...node, metrics: at === 2 ? last : others }));
+    expect(await doctor(await cluster(nodes))).toMatchObject({ codes, exitCode: codes.length });
+  });
+
   it.each([
     [1, 0],
     [3, 1],

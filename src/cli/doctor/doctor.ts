@@ -3,7 +3,9 @@
 import { connect } from "node:net";
 import { countOf } from "../../base/index.ts";
 import {
+  describeBackupLog,
   describeUrlProblems,
+  findLatestBackupLog,
   judgeCluster,
   type NodePoll,
   PAUSED_FINDING,
@@ -70,6 +72,8 @@ async function examineCluster(
   const seen = [summary(nodes), ...describeUrlProblems(nodes), ...(isHidden ? [DIGESTS_HIDDEN] : [])];
   if (nodes.some(({ status, hasBackupSchedule }) => status?.role === "leader" && hasBackupSchedule === false))
     seen.push("No backups are scheduled. To schedule them, run raftally backup --every as a service.");
+  const backupLog = findLatestBackupLog(nodes);
+  if (backupLog !== undefined) seen.push(describeBackupLog(backupLog));
   return { findings: judgeCluster(nodes, urls), seen, unchecked: [] };
 }
 

@@ -1,9 +1,15 @@
 import { formatTimeSpan } from "../../base/index.ts";
+import { backupLogFindings, findLatestBackupLog } from "./backup-log.ts";
 import type { Finding } from "./finding.ts";
 import type { RespondingNode } from "./poll.ts";
 
-/** The latest due time counts, as in the alert RaftallyBackupMissing, because a node that is behind reports an old one. */
 export function backupFindings(nodes: readonly RespondingNode[]): readonly Finding[] {
+  const log = findLatestBackupLog(nodes);
+  return [...overdueFindings(nodes), ...(log === undefined ? [] : backupLogFindings(log))];
+}
+
+/** The latest due time counts, as in the alert RaftallyBackupMissing, because a node that is behind reports an old one. */
+function overdueFindings(nodes: readonly RespondingNode[]): readonly Finding[] {
   const dueInMs = nodes.flatMap(({ backupDueInMs }) => backupDueInMs ?? []);
   const overdueMs = -Math.max(...dueInMs);
   if (dueInMs.length === 0 || overdueMs <= 0) return [];

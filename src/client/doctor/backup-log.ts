@@ -1,0 +1,85 @@
+/** Judges the copy of the log that a backup schedule makes. The thresholds are those of the alerts. */
+
+import { formatTimeSpan, type MetricsText } from "../../base/index.ts";
+import type { BackupLog } from "../encoding/wire.ts";
+import type { Finding } from "./finding.ts";
+
+/** A node that the schedule does not poll learns of its progress once a minute, and `--then-log` gets a file once a minute. */
+const LAG_MS_MAX = 300_000;
+const SELF_TEST_MS_MAX = 900_000;
+
+export function parseBackupLog(metrics: MetricsText): BackupLog | undefined {
+  const findLag = (copy: string): number | undefined =>
+    metrics.samples("raftally_backup_log_lag_seconds").find(({ labels }) => labels["copy"] === copy)?.value;
+  const lag = findLag("directory");
+  const shippedLag = findLag("then-log");
+  const selfTestMs = metrics.value("raftally_backup_self_test_seconds") * 1_000;
+  if (lag === undefined) return undefined;
+  return {
+    lagMs: lag * 1_000,
+    ...(shippedLag !== undefined && { shippedLagMs: shippedLag * 1_000 }),
+    ...(!Number.isNaN(selfTestMs) && { selfTestMs }),
+    selfTestFailed: metrics.value("raftally_backup_self_test_failed") === 1,
+  };
+}
+
+/** The node that the schedule has polled last knows best. */
+export function findLatestBackupLog(
+  nodes: readonly { readonly backupLog?: BackupLog }[],
+): BackupLog | undefined {
+  return nodes.flatMap(({ backupLog }) => backupLog ?? []).sort((a, b) => a.lagMs - b.lagMs)[0];
+}
+
+/** Rounds up, because the figure is an upper limit. */
+export function formatLoss(ms: number): string {
+  return formatTimeSpan(Math.ceil(ms / 1_000) * 1_000);
+}
+
+export function describeBackupLog({ lagMs, shippedLagMs }: BackupLog): string {
+  const shipped =
+    shippedLagMs === undefined ? "" : `, or ${formatLoss(shippedLagMs)} from the copy of --then-log`;
+  return `A restore of the backups would lose at most ${formatLoss(lagMs)} of writes${shipped}.`;
+}
+
+export function backupLogFindings({
+  lagMs,
+  shippedLagMs = 0,
+  selfTestMs = 0,
+  selfTestFailed,
+}: BackupLog): Finding[] {
+  const findings: Finding[] = [];
+  const warn = (code: string, what: string, todo: string): void =>
+    void findings.push({
+      code,
+      severity: "warning",
+      about: "the cluster",
+      what,
+      todo,
+      section: "Back up and restore",
+    });
+  if (lagMs > LAG_MS_MAX)
+    warn(
+      "backup-log-behind",
+      `The log is not being copied, so a restore would lose up to ${formatLoss(lagMs)} of writes.`,
+      "Check that raftally backup --every is running, and read its output. If you have stopped it permanently, run raftally backup --end-schedule.",
+    );
+  else if (shippedLagMs > LAG_MS_MAX)
+    warn(
+      "backup-log-behind",
+      `The copy of --then-log lacks the last ${formatLoss(shippedLagMs)} of the log.`,
+      "Read the output of raftally backup --every, and fix the --then-log command.",
+    );
+  if (selfTestFailed === true)
+    warn(
+      "backup-self-test-failed",
+      "The previous backup and the log could not be replayed into the last backup, so the schedule prunes nothing.",
+      "Read the output of raftally backup --every, and check the disk of its directory.",
+    );
+  if (selfTestMs > SELF_TEST_MS_MAX)
+    warn(
+      "backup-replay-slow",
+      `Replaying the log between two backups took ${formatTimeSpan(selfTestMs)}. A restore can take as long.`,
+      "Shorten --every, and raise --keep to cover the same days.",
+    );
+  return findings;
+}
