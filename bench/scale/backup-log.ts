@@ -69,7 +69,13 @@ const LOADS: Readonly<Record<string, Load>> = {
   "full load of increments": async (url, directory, signal) => {
     const paths = [`/v1/counters/k${KEY_MARK}/increment`];
     const work = { urls: [url], connections: 64, method: "POST", paths, keys: KEYS, weight: 1 } as const;
-    const timing = { warmupSeconds: 0, seconds: SECONDS, quick: false, generator: "node", signal } as const;
+    const timing = {
+      warmupSeconds: 0,
+      seconds: SECONDS,
+      quick: false,
+      generator: "sockets",
+      signal,
+    } as const;
     return (await httpLoad(work, { ...timing, progress: () => undefined }, directory)).acknowledged;
   },
 };

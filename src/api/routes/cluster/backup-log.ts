@@ -32,7 +32,7 @@ const readLog = route({
   tag: "Cluster",
   summary: "Download the applied log entries after a position",
   description:
-    "`raftally backup --every` sends this request once a second, and any node responds at once. For the next 24 hours, " +
+    "A backup schedule sends this request once a second, and any node responds at once. For the next 24 hours, " +
     "the node retains up to 256 MiB of its compacted log.",
   help: false,
   query: query({
@@ -79,7 +79,7 @@ const reportLog = route({
   tag: "Cluster",
   summary: "Report how far the log has been copied",
   description:
-    "`raftally backup --every` sends this request once a minute, so that every node has `raftally_backup_log_lag_seconds`, " +
+    "A backup schedule sends this request once a minute, so that every node has `raftally_backup_log_lag_seconds`, " +
     "even after a restart. `PUT /v1/backup` and `DELETE /v1/backup/schedule` remove the report.",
   help: false,
   headers: NOT_IDEMPOTENT,
