@@ -3,7 +3,7 @@
 import { fileURLToPath } from "node:url";
 import { openApiDocument } from "../../src/api/reference/openapi.ts";
 import { ROUTES } from "../../src/api/routes/all.ts";
-import { ERRORS, type ErrorInfo } from "../../src/base/index.ts";
+import { ERRORS, type ErrorInfo, REASON_CHARACTERS_MAX, REASON_HEADER } from "../../src/base/index.ts";
 
 /** The ID of each operation that the package calls, with the fields that its method takes by position. */
 const OPERATIONS: Readonly<Record<string, readonly string[]>> = {
@@ -40,6 +40,7 @@ const OPERATIONS: Readonly<Record<string, readonly string[]>> = {
   voidGrant: [],
   listGrants: [],
   listNotices: [],
+  listChanges: [],
   listPolicies: [],
   deletePolicy: [],
   listPlans: [],
@@ -151,7 +152,16 @@ class CallOptions(TypedDict):
 
 
 class WriteOptions(CallOptions):
-${IDEMPOTENCY_KEY}`;
+${IDEMPOTENCY_KEY}
+
+class ChangeOptions(CallOptions):
+    reason: NotRequired[str | None]
+    """Why you make the change: one line of at most ${REASON_CHARACTERS_MAX} characters"""
+
+
+class RuleOptions(WriteOptions, ChangeOptions):
+    pass
+`;
 
 const SCALARS: Readonly<Record<string, string>> = {
   string: "str",
@@ -210,8 +220,12 @@ class Module {
     if (name === "CheckLimit") {
       const base = this.#declare("WaitForLimitOptions", fields, "CallOptions");
       this.declarations.set("CheckLimitOptions", `class CheckLimitOptions(${base}):\n${IDEMPOTENCY_KEY}`);
-    } else if (fields.length > 0)
-      this.#declare(`${name}Options`, fields, has("Idempotency-Key") ? "WriteOptions" : "CallOptions");
+    } else if (fields.length > 0) {
+      const [keyed, unkeyed] = has(REASON_HEADER)
+        ? ["RuleOptions", "ChangeOptions"]
+        : ["WriteOptions", "CallOptions"];
+      this.#declare(`${name}Options`, fields, has("Idempotency-Key") ? keyed : unkeyed);
+    }
     const response = this.#components.responses[lastSegment(responses[200].$ref ?? "")] ?? responses[200];
     this.#translate(response.content["application/json"].schema, `${name}Result`, false);
   }

@@ -3,6 +3,7 @@
 import { defined } from "../base/index.ts";
 import { ACCESS_GROUP, TOKEN_COMMANDS, TOKEN_GROUP } from "./access/tokens.ts";
 import { METERING_COMMANDS } from "./billing/commands.ts";
+import { changesCommand } from "./changes/command.ts";
 import { CLOCK_COMMANDS, CLOCK_GROUP } from "./cluster/clock.ts";
 import { DIAGNOSTIC_COMMANDS } from "./cluster/diagnostics.ts";
 import { LOCAL_COMMANDS, LOCAL_GROUP } from "./cluster/local-faults.ts";
@@ -34,6 +35,7 @@ export const SECTIONS: Readonly<Record<string, readonly Command[]>> = {
     ...GRANT_COMMANDS,
     ...METERING_COMMANDS,
     noticesCommand,
+    changesCommand,
     ...WEBHOOK_COMMANDS,
   ],
   "Operate a cluster": [

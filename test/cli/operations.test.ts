@@ -33,7 +33,7 @@ function commandLines(): readonly string[] {
 /** As a shell would hand it over: without comments, operators, redirections, and what the reader has to fill in. */
 function wordsOf(line: string): readonly string[] {
   const whole = line
-    .replace(/\$\([^)]*\)|"\$\w+"/g, "x")
+    .replace(/\$\([^)]*\)|"\$\w+"|(?<=--reason )"[^"]*"/g, "x")
     .replace(/ +(?:#|&&|\|\| |[|>] ).*$/, "")
     .replace("--members …", "")
     .replace(" …", "");

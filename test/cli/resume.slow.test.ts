@@ -136,3 +136,14 @@ it("raftally restore --resume creates a cluster that serves its clients at once"
   expect(await restore("--resume")).not.toContain("raftally resume");
   expect((await anonymously("incr a --timeout 60s")).out).toBe("1");
 });
+
+it("a backup has the history of changes, which continues with the resume and its reason", LONG, async () => {
+  const { operator, asOperator, restore } = await startScene();
+  await asOperator("policy set tokens --max 100 --per month --reason launch");
+  const { changes: before } = await operator.changes.page();
+  await restore();
+  expect((await asOperator("resume --yes --reason drill")).exitCode).toBe(0);
+  expect(before).toMatchObject([{ id: 1, reason: "launch" }]);
+  const { changes: after } = await operator.changes.page();
+  expect(after).toEqual([expect.objectContaining({ id: 2, kind: "resume", reason: "drill" }), ...before]);
+});

@@ -52,7 +52,11 @@ describe("subjects.erase", () => {
     cluster.intercept = (_, send) => inOneStep(send);
     const onProgress = vi.fn();
     expect(await client.subjects.erase("acme", { ...FORCE, onProgress })).toEqual(found);
-    expect(onProgress.mock.calls).toEqual([[found]]);
+    // The last step, which removes the history of changes, takes a request too.
+    expect(onProgress.mock.calls).toEqual([
+      [found],
+      [expect.objectContaining({ policies: found.policies.slice(1) })],
+    ]);
     expect(await listKeys()).toEqual(["images:acme2:2030-03", "tokens:acme2:2030-03"]);
   });
 

@@ -1,7 +1,7 @@
 /** Clients that use plans, grants, slots and labels. limits-hold.ts compares each result with the naive model. */
 
 import type { Prng } from "../../src/base/index.ts";
-import type { Operation, Outcome } from "../../src/state-machine/index.ts";
+import type { Command, Operation, Outcome } from "../../src/state-machine/index.ts";
 import { JOB_POLICIES, JobDrawer } from "../state-machine/generators/job-commands.ts";
 import { PlanDrawer } from "../state-machine/generators/plan-commands.ts";
 import { RebillDrawer } from "../state-machine/generators/rebill-commands.ts";
@@ -33,6 +33,7 @@ export class PlanClients {
   readonly #missing: Set<Operation>;
   /** The cluster time of the latest result. */
   #time = START_MS;
+  #tickets = 0;
   #isStopped = false;
 
   constructor(options: PlanClientsOptions) {
@@ -80,6 +81,12 @@ export class PlanClients {
       this.#time = outcome.time ?? this.#time;
     };
     if (operation.kind === "limit") limiters.send(operation, done);
-    else limiters.write({ operation }, done);
+    else limiters.write({ operation, ...this.#nextAuthor() }, done);
+  }
+
+  #nextAuthor(): Pick<Command, "author"> {
+    return this.#options.profile.authors
+      ? { author: { by: "ann", reason: `ticket ${++this.#tickets}` } }
+      : {};
   }
 }

@@ -127,6 +127,8 @@ export interface Profile {
   readonly safeDefaults: boolean;
   /** Whether billers also send sign-ups twice, and grants that have expired since their `asOf`. */
   readonly lateWebhooks: boolean;
+  /** Whether the changes of billers have authors. */
+  readonly authors: boolean;
   /** With `billers`, clients retry jobs, check seats, and set stock that has holds. */
   readonly jobs: boolean;
   /** With `billers`, the webhook is added this late, and posts its backlog concurrently to a receiver that seldom fails. */
@@ -228,6 +230,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     rebills: false,
     safeDefaults: false,
     lateWebhooks: false,
+    authors: false,
     jobs: false,
     webhookAfterMs: 0,
     erasures: false,
@@ -395,6 +398,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
     rebills: seed > HUNTING_SEEDS,
     safeDefaults: seed > HUNTING_SEEDS,
     lateWebhooks: seed > HUNTING_SEEDS && seed % 2 === 0,
+    authors: seed > HUNTING_SEEDS,
     jobs: seed > HUNTING_SEEDS,
   };
 }

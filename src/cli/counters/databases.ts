@@ -28,14 +28,14 @@ const databasesEnable = command({
     "No key may start with __db:. The databases cannot be disabled again.",
   ],
   positionals: [],
-  options: { data: SHARED.data, ...CLIENT_OPTIONS },
+  options: { data: SHARED.data, reason: SHARED.reason, ...CLIENT_OPTIONS },
   examples: [
     { description: "enable the databases after upgrading the last node", line: "raftally databases enable" },
   ],
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     return explainingErrors(parsed, terminal, "enable the databases", async () => {
-      await createClient(parsed.values).enableDatabases();
+      await createClient(parsed.values).enableDatabases({ reason: parsed.values.reason });
       const text = "Databases are enabled. Open Redis connections keep their database until they reconnect.";
       terminal.out(parsed.values.json ? printExact({ enabled: true }) : text);
       return EXIT.done;

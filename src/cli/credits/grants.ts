@@ -74,17 +74,18 @@ const add = command({
       help: "When the credit was bought. It pays the overage of the open periods since then, up to its expiry.",
       read: text,
     }),
+    reason: SHARED.reason,
     ...CLIENT_OPTIONS,
   },
   examples: [{ description: "give acme 5,000 tokens", line: "raftally grant add tokens acme order-7 5000" }],
   exits: WRITE_EXITS,
   run(parsed, terminal) {
     const [policy = "", subject = "", id = ""] = parsed.positionals;
-    const { amount, expires, asOf, json } = parsed.values;
+    const { amount, expires, asOf, reason, json } = parsed.values;
     if (amount === undefined) throw new UsageError("specify the AMOUNT after the ID", "grant add");
     return explainingErrors(parsed, terminal, "grant the credit", async () => {
       const client = createClient(parsed.values);
-      const put = () => client.grants.put(policy, subject, id, { amount, expires, asOf });
+      const put = () => client.grants.put(policy, subject, id, { amount, expires, asOf }, { reason });
       terminal.out(await describeChange(client, parsed.positionals, put, json));
       return EXIT.done;
     });
@@ -125,6 +126,7 @@ const voidGrant = command({
     rebill: toggle("rebill", "Bill the usage again that the grant has paid for in the running period."),
     dryRun: SHARED.dryRun,
     yes: SHARED.yes,
+    reason: SHARED.reason,
     ...CLIENT_OPTIONS,
   },
   examples: [{ description: "undo a wrong grant", line: "raftally grant void tokens acme order-7" }],
@@ -133,9 +135,9 @@ const voidGrant = command({
     explainingErrors(parsed, terminal, "void the grant", async () => {
       const [policy = "", subject = "", id = ""] = parsed.positionals;
       const client = createClient(parsed.values);
-      const { rebill, dryRun, yes, json } = parsed.values;
+      const { rebill, dryRun, reason, yes, json } = parsed.values;
       const forfeit = (dryRun: boolean = false) =>
-        client.grants.void(policy, subject, id, { rebill, dryRun });
+        client.grants.void(policy, subject, id, { rebill, dryRun, reason });
       if (dryRun) {
         const preview = await forfeit(true);
         terminal.out(json ? printExact({ ...preview }) : formatChange(preview));

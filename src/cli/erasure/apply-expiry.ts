@@ -12,7 +12,7 @@ export function applyExpiry(
   terminal: Terminal,
 ): Promise<number> {
   const [policy = ""] = parsed.positionals;
-  const { dryRun, yes, json } = parsed.values;
+  const { dryRun, reason, yes, json } = parsed.values;
   const formatDone = ({ updated, removed, incomplete }: AppliedExpiry): string =>
     `${countOf(updated, "period")} got another expiry, ${countOf(removed, "period")} removed` +
     (incomplete ? " (or more, because a response was lost)" : "");
@@ -33,7 +33,7 @@ export function applyExpiry(
     const onProgress = json
       ? undefined
       : (totals: AppliedExpiry) => terminal.error(`so far: ${formatDone(totals)}`);
-    const totals = await policies.applyExpiry(policy, { onProgress }).catch((error: unknown) => {
+    const totals = await policies.applyExpiry(policy, { reason, onProgress }).catch((error: unknown) => {
       throw explainInterruption(
         "The command stopped, and some periods may still have their old expiry.",
         error,

@@ -8,7 +8,7 @@ export const eraseCommand: Command = command({
   summary: "remove everything that the policies store about subjects",
   about: [
     "Shows what is stored about each subject, asks for confirmation, and removes its counters, events, grants, " +
-      "overrides, plans and notices in all policies. Rerun the command to resume if it is interrupted.",
+      "overrides, plans, notices and changes in all policies. Rerun the command to resume if it is interrupted.",
     "If a subject needs --force, the command says why, erases the others, and exits with 1.",
     "The token needs the customers and write permissions for all keys. With --json, each line has a subject, its " +
       "data, and the status erased, erasable (in a dry run) or active (not erased).",

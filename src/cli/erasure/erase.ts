@@ -56,7 +56,7 @@ export function eraseSubjects(parsed: ParsedBy<typeof ERASE_OPTIONS>, terminal: 
 async function eraseAll(
   subjects: Subjects,
   erasable: ReadonlyMap<string, Erasure>,
-  { force, invoicedTo, json }: Values,
+  { force, invoicedTo, reason, json }: Values,
   terminal: Terminal,
 ): Promise<number> {
   const missing = new Set<string>();
@@ -66,7 +66,7 @@ async function eraseAll(
     const name = printable(`"${subject}"`);
     const onProgress = json ? undefined : (): void => terminal.error(`still erasing ${name}`);
     try {
-      const result = await subjects.erase(subject, { force, invoicedTo, onProgress });
+      const result = await subjects.erase(subject, { force, invoicedTo, reason, onProgress });
       // A request whose response was lost may have removed data, which the preview has counted.
       const found = result.changed && !result.incomplete ? result : { ...preview, missing: result.missing };
       for (const id of found.missing) missing.add(id);

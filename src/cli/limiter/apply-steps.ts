@@ -1,12 +1,18 @@
 /** Checks and runs the steps of `raftally policy apply`. Each step is one write. */
 
 import { countOf } from "../../base/index.ts";
-import { OutcomeUnknown, type RaftallyClient, RaftallyError, Refused } from "../../client/index.ts";
+import {
+  OutcomeUnknown,
+  type RaftallyClient,
+  RaftallyError,
+  type ReasonOptions,
+  Refused,
+} from "../../client/index.ts";
 import { CommandFailure, EXIT } from "../shared/index.ts";
 import { type Diff, formatTarget } from "./policy-changes.ts";
 
 export interface Step extends Diff {
-  readonly run: (client: RaftallyClient) => Promise<unknown>;
+  readonly run: (client: RaftallyClient, options: ReasonOptions) => Promise<unknown>;
   /** The limits of a plan that change or have a warning, which are printed instead of the step. */
   readonly parts?: readonly Diff[];
 }
@@ -17,11 +23,12 @@ const CONCURRENT_REQUESTS_MAX = 32;
 export function stepRunner(
   inSession: RaftallyClient,
   withKeys: RaftallyClient,
+  options: ReasonOptions,
 ): (step: Step) => Promise<unknown> {
   return (step) =>
-    step.run(inSession).catch((error: unknown) => {
+    step.run(inSession, options).catch((error: unknown) => {
       const isDenied = error instanceof Refused && ["NOT_ALLOWED", "TOKEN_REQUIRED"].includes(error.code);
-      return isDenied ? step.run(withKeys) : Promise.reject(error);
+      return isDenied ? step.run(withKeys, options) : Promise.reject(error);
     });
 }
 

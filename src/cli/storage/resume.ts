@@ -68,7 +68,7 @@ export function resume(parsed: ParsedBy<typeof RESUME_OPTIONS>, terminal: Termin
     const review = { ...status.paused, tokens, webhooks, closedPolicies };
     if (!json || !yes) for (const line of formatReview(review)) terminal.error(line);
     if (!yes && !(await confirm(terminal, "resume", "The cluster is still paused."))) return EXIT.refused;
-    await node.resume({ timeoutMs }).catch(explainFailure);
+    await node.resume({ timeoutMs, reason: parsed.values.reason }).catch(explainFailure);
     await sleep(PROPAGATION_MS);
     terminal.out(
       json

@@ -65,6 +65,7 @@ const add = command({
       read: text,
     }),
     webhookConcurrency,
+    reason: SHARED.reason,
     ...OPTIONS,
   },
   defaults: DEFAULTS,
@@ -79,7 +80,12 @@ const add = command({
     const [url = ""] = parsed.positionals;
     const { webhookName: name, webhookFrom: from, webhookConcurrency: concurrency, json } = parsed.values;
     return explainingErrors(parsed, terminal, "add the webhook", async () => {
-      const added = await createClient(parsed.values).webhooks.add(url, { name, from, concurrency });
+      const added = await createClient(parsed.values).webhooks.add(url, {
+        name,
+        from,
+        concurrency,
+        reason: parsed.values.reason,
+      });
       return printSecret(
         added,
         json,
@@ -132,14 +138,16 @@ const rotate = command({
   summary: "give a webhook a new signing secret and print it",
   about: ["The previous secret also signs for 24 hours. If it has leaked, rotate twice."],
   positionals: ["NAME"],
-  options: OPTIONS,
+  options: { reason: SHARED.reason, ...OPTIONS },
   defaults: DEFAULTS,
   examples: [{ description: "replace the secret", line: "raftally webhook rotate default" }],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [name = ""] = parsed.positionals;
     return explainingErrors(parsed, terminal, `rotate the secret of ${name}`, async () => {
-      const rotated = await createClient(parsed.values).webhooks.rotate(name);
+      const rotated = await createClient(parsed.values).webhooks.rotate(name, {
+        reason: parsed.values.reason,
+      });
       return printSecret(
         rotated,
         parsed.values.json,
@@ -159,7 +167,7 @@ const update = command({
   summary: "change the URL or the concurrency of a webhook",
   about: ["The webhook keeps its position and its secret, and sends its parked messages at once."],
   positionals: ["NAME", "[RECEIVER_URL]"],
-  options: { webhookConcurrency, ...OPTIONS },
+  options: { webhookConcurrency, reason: SHARED.reason, ...OPTIONS },
   defaults: DEFAULTS,
   examples: [
     {
@@ -172,7 +180,11 @@ const update = command({
     const [name = "", url] = parsed.positionals;
     const { webhookConcurrency: concurrency } = parsed.values;
     return explainingErrors(parsed, terminal, `update the webhook ${name}`, async () => {
-      const webhook = await createClient(parsed.values).webhooks.update(name, { url, concurrency });
+      const webhook = await createClient(parsed.values).webhooks.update(
+        name,
+        { url, concurrency },
+        { reason: parsed.values.reason },
+      );
       terminal.out(parsed.values.json ? printExact(webhook) : formatRetry(webhook));
       return EXIT.done;
     });
@@ -184,7 +196,7 @@ const retry = command({
   summary: "send the parked messages of a webhook now",
   about: ["Does not wait for the receiver. raftally webhook list shows the result."],
   positionals: ["NAME"],
-  options: OPTIONS,
+  options: { reason: SHARED.reason, ...OPTIONS },
   defaults: DEFAULTS,
   examples: [
     { description: "continue after you have fixed the receiver", line: "raftally webhook retry default" },
@@ -193,7 +205,9 @@ const retry = command({
   async run(parsed, terminal) {
     const [name = ""] = parsed.positionals;
     return explainingErrors(parsed, terminal, `retry the webhook ${name}`, async () => {
-      const webhook = await createClient(parsed.values).webhooks.retry(name);
+      const webhook = await createClient(parsed.values).webhooks.retry(name, {
+        reason: parsed.values.reason,
+      });
       terminal.out(parsed.values.json ? printExact(webhook) : formatRetry(webhook));
       return EXIT.done;
     });
@@ -221,14 +235,16 @@ const remove = command({
     "To change only the URL, use raftally webhook update.",
   ],
   positionals: ["NAME"],
-  options: OPTIONS,
+  options: { reason: SHARED.reason, ...OPTIONS },
   defaults: DEFAULTS,
   examples: [{ description: "stop sending", line: "raftally webhook remove default" }],
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [name = ""] = parsed.positionals;
     return explainingErrors(parsed, terminal, `remove the webhook ${name}`, async () => {
-      const result = await createClient(parsed.values).webhooks.removeWithReport(name);
+      const result = await createClient(parsed.values).webhooks.removeWithReport(name, {
+        reason: parsed.values.reason,
+      });
       if (parsed.values.json) terminal.out(printExact(result));
       else printRemoval(result, terminal);
       return EXIT.done;

@@ -1,13 +1,14 @@
 import { TOKEN_NAME } from "../../base/index.ts";
+import { withReason } from "../changes/reason.ts";
 import type { Caller } from "../connection/call.ts";
 import type { HttpRequest } from "../connection/transport.ts";
 import { PERMISSIONS } from "../encoding/arguments.ts";
-import { type CallLimits, formatTime } from "../encoding/checks.ts";
+import { type CallLimits, callLimits, formatTime } from "../encoding/checks.ts";
 import { decodeAccess, decodeNewToken, decodeTokens } from "../encoding/decode.ts";
 import { type Json, printExact } from "../encoding/json.ts";
 import { anyObject } from "../encoding/readers.ts";
 import { OutcomeUnknown, Refused } from "../errors.ts";
-import type { Anyone, CreateTokenOptions, NewToken, Rights, Tokens } from "../types.ts";
+import type { Anyone, ChangeOptions, CreateTokenOptions, NewToken, Rights, Tokens } from "../types.ts";
 import { CHANGE_ATTEMPT_MS } from "./operations.ts";
 
 const TOKENS = "/v1/tokens";
@@ -32,7 +33,7 @@ export async function createToken(
     tenant,
     rateLimit,
   }: CreateTokenOptions & { readonly name: string; readonly may: Rights },
-  limits: CallLimits,
+  options: ChangeOptions,
 ): Promise<NewToken> {
   const body = printExact({
     name,
@@ -41,11 +42,20 @@ export async function createToken(
     tenant,
     rateLimit: rateLimit && { ...rateLimit },
   });
-  const request: HttpRequest = { method: "POST", path: TOKENS, headers: WITH_BODY, body };
+  const request = withReason<HttpRequest>(
+    { method: "POST", path: TOKENS, headers: WITH_BODY, body },
+    options,
+  );
   const effect = { kind: "change" } as const;
   const attemptTimeoutMs = CHANGE_ATTEMPT_MS;
   try {
-    return await caller.run({ ...limits, request, effect, attemptTimeoutMs, decode: decodeNewToken });
+    return await caller.run({
+      ...callLimits(options),
+      request,
+      effect,
+      attemptTimeoutMs,
+      decode: decodeNewToken,
+    });
   } catch (error) {
     if (!(error instanceof OutcomeUnknown)) throw error;
     const lost = `a response was lost, so the token ${name} may exist although you did not receive it: revoke it, and create it again`;
@@ -53,16 +63,25 @@ export async function createToken(
   }
 }
 
-export async function revokeToken(caller: Caller, name: string, limits: CallLimits): Promise<void> {
+export async function revokeToken(caller: Caller, name: string, options: ChangeOptions): Promise<void> {
   // An unchecked name could change the request's path.
   if (typeof name !== "string" || !TOKEN_NAME.test(name)) {
     throw new Refused("TOKEN_NOT_FOUND", `${JSON.stringify(name)} is not a valid token name`, []);
   }
-  const request: HttpRequest = { method: "DELETE", path: `${TOKENS}/${name}`, headers: ACCEPT };
+  const request = withReason<HttpRequest>(
+    { method: "DELETE", path: `${TOKENS}/${name}`, headers: ACCEPT },
+    options,
+  );
   const decode = ({ json }: { readonly json: Json | undefined }): void => void anyObject(json, "answer");
   const effect = { kind: "change" } as const;
   try {
-    await caller.run({ ...limits, request, effect, attemptTimeoutMs: CHANGE_ATTEMPT_MS, decode });
+    await caller.run({
+      ...callLimits(options),
+      request,
+      effect,
+      attemptTimeoutMs: CHANGE_ATTEMPT_MS,
+      decode,
+    });
   } catch (error) {
     // If the last attempt got TOKEN_NOT_FOUND, the token is gone, so the call has succeeded. This happens when an
     // earlier attempt revoked the token but its response was lost.
@@ -71,12 +90,15 @@ export async function revokeToken(caller: Caller, name: string, limits: CallLimi
   }
 }
 
-export function setAccess(caller: Caller, anyone: Anyone, limits: CallLimits): Promise<Anyone> {
+export function setAccess(caller: Caller, anyone: Anyone, options: ChangeOptions): Promise<Anyone> {
   const body = printExact({ anyone: anyone === "everything" ? anyone : permissionsBody(anyone) });
-  const request: HttpRequest = { method: "PUT", path: "/v1/access", headers: WITH_BODY, body };
+  const request = withReason<HttpRequest>(
+    { method: "PUT", path: "/v1/access", headers: WITH_BODY, body },
+    options,
+  );
   const effect = { kind: "change" } as const;
   return caller.run({
-    ...limits,
+    ...callLimits(options),
     request,
     effect,
     attemptTimeoutMs: CHANGE_ATTEMPT_MS,

@@ -1,8 +1,8 @@
 import type * as wire from "../encoding/wire.ts";
-import type { CallOptions } from "../types.ts";
+import type { ChangeOptions } from "../types.ts";
 
 /** `timeoutMs` applies to each request, so a call that makes progress has no deadline. */
-export interface StepOptions extends CallOptions {
+export interface StepOptions extends ChangeOptions {
   /** Reports what would change, and changes nothing. */
   readonly dryRun?: boolean | undefined;
 }

@@ -1,7 +1,7 @@
 /** The arguments and results of `client.webhooks` and `verifyWebhook`. */
 
 import type * as wire from "../encoding/wire.ts";
-import type { CallOptions } from "../types.ts";
+import type { ChangeOptions } from "../types.ts";
 
 /** A missing field keeps its value. */
 export interface WebhookPatch {
@@ -10,7 +10,7 @@ export interface WebhookPatch {
   readonly concurrency?: number | undefined;
 }
 
-export interface AddWebhookOptions extends CallOptions, Pick<WebhookPatch, "concurrency"> {
+export interface AddWebhookOptions extends ChangeOptions, Pick<WebhookPatch, "concurrency"> {
   /** `default` by default. */
   readonly name?: string | undefined;
   /** The webhook gets the notices from this timestamp on, and the periods that end after it. Required while an ended period is open. */

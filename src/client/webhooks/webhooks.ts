@@ -1,6 +1,7 @@
 /** `client.webhooks`: the URLs to which the leader posts notices and closed periods. */
 
 import { CHANGE_ATTEMPT_MS } from "../admin/operations.ts";
+import { withReason } from "../changes/reason.ts";
 import type { Caller } from "../connection/call.ts";
 import { randomId } from "../connection/random-id.ts";
 import type { HttpRequest } from "../connection/transport.ts";
@@ -10,7 +11,7 @@ import { printExact } from "../encoding/json.ts";
 import type { Readers } from "../encoding/readers.ts";
 import * as wire from "../encoding/wire.ts";
 import { decoder, pathSegment } from "../limiter/policies.ts";
-import type { CallOptions } from "../types.ts";
+import type { CallOptions, ChangeOptions } from "../types.ts";
 import type { AddWebhookOptions, Webhook, WebhookPatch, WebhookRemoved, WebhookSecret } from "./types.ts";
 
 const PATH = "/v1/webhooks";
@@ -46,8 +47,8 @@ export class Webhooks {
    * Returns a new secret. The previous secret also signs for 24 hours.
    * @throws {Refused} WEBHOOK_NOT_FOUND.
    */
-  async rotate(name: string, options: CallOptions = {}): Promise<WebhookSecret> {
-    OPTIONS.call.check(options);
+  async rotate(name: string, options: ChangeOptions = {}): Promise<WebhookSecret> {
+    OPTIONS.changeSetting.check(options);
     const headers = { ...HEADERS, "raftally-rotation": randomId() };
     return this.#change(
       { method: "POST", path: `${webhookPath(name)}/rotate`, headers },
@@ -60,10 +61,10 @@ export class Webhooks {
    * Changes the URL, or the fields of a patch. The webhook keeps its position and its secret, and retries its parked messages.
    * @throws {Refused} WEBHOOK_NOT_FOUND.
    */
-  async update(name: string, change: string | WebhookPatch, options: CallOptions = {}): Promise<Webhook> {
+  async update(name: string, change: string | WebhookPatch, options: ChangeOptions = {}): Promise<Webhook> {
     const patch = typeof change === "string" ? { url: change } : change;
     WEBHOOK_PATCH.check(patch);
-    OPTIONS.call.check(options);
+    OPTIONS.changeSetting.check(options);
     const body = printExact({ url: patch.url, concurrency: patch.concurrency });
     return this.#change({ method: "PATCH", path: webhookPath(name), body }, options, wire.Webhook);
   }
@@ -72,30 +73,30 @@ export class Webhooks {
    * Makes the leader send the parked messages now, and does not wait for their delivery.
    * @throws {Refused} WEBHOOK_NOT_FOUND.
    */
-  async retry(name: string, options: CallOptions = {}): Promise<Webhook> {
-    OPTIONS.call.check(options);
+  async retry(name: string, options: ChangeOptions = {}): Promise<Webhook> {
+    OPTIONS.changeSetting.check(options);
     return this.#change({ method: "POST", path: `${webhookPath(name)}/retry` }, options, wire.Webhook);
   }
 
   /** @throws {Refused} WEBHOOK_NOT_FOUND. */
-  async remove(name: string, options: CallOptions = {}): Promise<void> {
+  async remove(name: string, options: ChangeOptions = {}): Promise<void> {
     await this.removeWithReport(name, options);
   }
 
   /** Like {@link remove}, and reports what was undelivered. */
-  async removeWithReport(name: string, options: CallOptions = {}): Promise<WebhookRemoved> {
-    OPTIONS.call.check(options);
+  async removeWithReport(name: string, options: ChangeOptions = {}): Promise<WebhookRemoved> {
+    OPTIONS.changeSetting.check(options);
     return this.#change({ method: "DELETE", path: webhookPath(name) }, options, wire.WebhookRemoved);
   }
 
   #change<T>(
     request: Pick<HttpRequest, "method" | "path"> & Partial<HttpRequest>,
-    options: CallOptions,
+    options: ChangeOptions,
     readers: Readers<T>,
   ): Promise<T> {
     return this.#caller().run({
       ...callLimits(options),
-      request: { headers: HEADERS, ...request },
+      request: withReason({ headers: HEADERS, ...request }, options),
       effect: { kind: "change" },
       attemptTimeoutMs: CHANGE_ATTEMPT_MS,
       decode: decoder(readers),

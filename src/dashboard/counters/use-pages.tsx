@@ -5,15 +5,20 @@ import { type Read, useRead } from "./use-read.ts";
 
 const PAGE_SIZE = 10;
 
-/** Returns one page of a counter's list, and the buttons that turn it. The page is read again when `revision` changes. */
+/** Returns one page of a list, and the buttons that turn it. The page is read again when `revision` changes. */
 export function usePages<Page extends { readonly cursor: string | undefined } | null>(
-  { label, revision }: { readonly label: string; readonly revision: number },
+  {
+    label,
+    revision,
+    ...polling
+  }: { readonly label: string; readonly revision: number; readonly intervalMs?: number },
   read: (client: RaftallyClient, options: CallOptions & { limit: number; cursor?: string }) => Promise<Page>,
 ): readonly [Read<Page>, VNode | false] {
   /** The cursors of the second to the current page. */
   const [cursors, setCursors] = useState<readonly string[]>([]);
   const cursor = cursors.at(-1);
   const [page, refresh] = useRead({
+    ...polling,
     id: `page ${cursor}`,
     read: (client, options) => read(client, { ...options, limit: PAGE_SIZE, ...(cursor && { cursor }) }),
   });

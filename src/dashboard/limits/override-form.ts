@@ -1,7 +1,7 @@
 /** Turns the texts of the override form into a request. */
 
 import { type FieldName, fieldNames, mapFields } from "../../base/index.ts";
-import type { OverridePatch, RaftallyClient, SubjectUsage } from "../../client/index.ts";
+import type { OverridePatch, RaftallyClient, ReasonOptions, SubjectUsage } from "../../client/index.ts";
 import { parseInteger } from "../format.ts";
 
 const NAMES = fieldNames("override");
@@ -21,6 +21,7 @@ export async function saveOverride(
   { policies }: RaftallyClient,
   { policy, subject }: { readonly policy: string; readonly subject: string },
   { stored, texts }: { readonly stored: OverrideTexts; readonly texts: OverrideTexts },
+  options: ReasonOptions = {},
 ): Promise<void> {
   if (NAMES.every((name) => texts[name] === "")) throw new Error("Set at least one field.");
   const patch = mapFields("override", (name, { kind, label = name }) => {
@@ -29,7 +30,7 @@ export async function saveOverride(
     if (kind === "amount") return parseAmount(label.toLowerCase(), texts[name]);
     return kind === "boolean" ? texts[name] === "true" : texts[name];
   });
-  await policies.updateOverride(policy, subject, patch as OverridePatch);
+  await policies.updateOverride(policy, subject, patch as OverridePatch, options);
 }
 
 export function parseAmount(name: string, text: string): bigint {

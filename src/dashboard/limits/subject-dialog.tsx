@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { type FieldName, fieldNames, mapFields, POLICY_FIELDS } from "../../base/index.ts";
 import type { Policy } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
+import { ReasonField, readReason } from "../changes/reason-field.tsx";
 import { formatInteger, formatSubject, parseInteger } from "../format.ts";
 import { Dialog } from "../operations/dialog.tsx";
 import { Field, readField, Select } from "../operations/field.tsx";
@@ -61,10 +62,11 @@ export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: D
   const send = async (fields: FormData): Promise<void> => {
     const { policies } = writer.client();
     const texts = mapFields("override", (name) => readField(fields, name));
-    if (change === "override") await saveOverride(writer.client(), target, { stored, texts });
-    else if (change === "remove") await policies.deleteOverride(policy, subject);
+    const options = readReason(fields);
+    if (change === "override") await saveOverride(writer.client(), target, { stored, texts }, options);
+    else if (change === "remove") await policies.deleteOverride(policy, subject, options);
     else {
-      const { remaining, enforce } = await policies.reset(policy, subject);
+      const { remaining, enforce } = await policies.reset(policy, subject, options);
       if (enforce && remaining === 0n)
         return onDone("Reset, but slots, holds or a limit of 0 still block the subject.");
     }
@@ -98,6 +100,7 @@ export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: D
               onInput={({ currentTarget }) => name === "max" && setMax(currentTarget.value.trim())}
             />
           ))}
+        <ReasonField />
       </RequestForm>
     </Dialog>
   );

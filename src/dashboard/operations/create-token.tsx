@@ -3,6 +3,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";
 import type { CreateTokenOptions, NewToken, Right, Rights } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
+import { ReasonField, readReason } from "../changes/reason-field.tsx";
 import { EXPIRY_HINT, normalizeExpiry } from "../format.ts";
 import { Dialog } from "./dialog.tsx";
 import { Field, readField } from "./field.tsx";
@@ -80,6 +81,7 @@ export function CreateToken({
             hint="The window of the rate limit."
           />
         </div>
+        <ReasonField />
       </RequestForm>
     </Dialog>
   );
@@ -92,6 +94,7 @@ function readOptions(fields: FormData): CreateTokenOptions {
   if (seconds && !requests)
     throw new Error("Enter the number of requests for the rate limit, or clear the seconds.");
   return {
+    ...readReason(fields),
     ...(expires && expires !== "never" ? { expires: normalizeExpiry(expires) } : {}),
     ...(tenant ? { tenant } : {}),
     ...(requests ? { rateLimit: { requests: Number(requests), seconds: Number(seconds || 1) } } : {}),

@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { useAccess, useServices } from "../app/services.ts";
+import { ReasonField, readReason } from "../changes/reason-field.tsx";
 import { Dialog } from "./dialog.tsx";
 import { type RequestCallbacks, RequestForm } from "./request-form.tsx";
 
@@ -11,8 +12,8 @@ interface RevokeProps extends RequestCallbacks {
 export function RevokeToken({ name, onRevoked, ...callbacks }: RevokeProps): VNode {
   const { writer, access } = useServices();
   const { caller } = useAccess();
-  const send = async (): Promise<void> => {
-    await writer.client().revokeToken(name);
+  const send = async (fields: FormData): Promise<void> => {
+    await writer.client().revokeToken(name, readReason(fields));
     onRevoked(name);
     if (caller?.token === name) await access.refresh();
   };
@@ -29,6 +30,7 @@ export function RevokeToken({ name, onRevoked, ...callbacks }: RevokeProps): VNo
         {caller?.token === name && (
           <p class="ops-problem">You are signed in with this token, and will be signed out.</p>
         )}
+        <ReasonField />
       </RequestForm>
     </Dialog>
   );

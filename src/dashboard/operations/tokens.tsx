@@ -14,7 +14,7 @@ import { RevokeToken } from "./revoke-token.tsx";
 const POLL_MS = 30_000;
 const COLUMNS = ["Name", "Permissions", "Tenant", "Rate limit", "Created", "Expires", "Last used"];
 
-export function TokensCard(): VNode {
+export function TokensCard({ onChanged }: { readonly onChanged: () => void }): VNode {
   const { writer } = useServices();
   const polled = usePoll({
     id: "tokens",
@@ -41,6 +41,10 @@ export function TokensCard(): VNode {
     setRevoked(name);
     hideSecret(name);
   };
+  const onSettled = (): void => {
+    reload();
+    onChanged();
+  };
   const actions = (
     <>
       <p role="status">{revoked !== undefined && `Revoked ${revoked}.`}</p>
@@ -61,13 +65,13 @@ export function TokensCard(): VNode {
       )}
       {value !== undefined && <Anonymous anyone={value.anyone} />}
       {isCreating && (
-        <CreateToken onCreated={onCreated} onSettled={reload} onClose={() => setCreating(false)} />
+        <CreateToken onCreated={onCreated} onSettled={onSettled} onClose={() => setCreating(false)} />
       )}
       {revoking !== undefined && (
         <RevokeToken
           name={revoking}
           onRevoked={onRevoked}
-          onSettled={reload}
+          onSettled={onSettled}
           onClose={() => setRevoking(undefined)}
         />
       )}

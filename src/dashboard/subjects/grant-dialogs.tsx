@@ -6,6 +6,7 @@ import { greater, lesser, visible } from "../../base/index.ts";
 import { type Grant, Refused, type SubjectLimit } from "../../client/index.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { useServices } from "../app/services.ts";
+import { ReasonField, readReason } from "../changes/reason-field.tsx";
 import { Figures } from "../counters/figures.tsx";
 import { useRead } from "../counters/use-read.ts";
 import { EXPIRY_HINT, formatInteger, formatSubject, normalizeExpiry, parseInteger } from "../format.ts";
@@ -59,7 +60,9 @@ export function GrantDialog({ subject, quotas, onDone, ...callbacks }: GrantProp
     const earlier = loadFromTab(name);
     saveInTab(name, JSON.stringify(draft));
     try {
-      const { changed } = await writer.client().grants.put(text("policy"), subject, text("grant"), settings);
+      const { changed } = await writer
+        .client()
+        .grants.put(text("policy"), subject, text("grant"), settings, readReason(fields));
       saveInTab(name, undefined);
       onDone(`${changed ? "Granted" : "This ID has already granted"} ${formatInteger(settings.amount)}.`);
     } catch (error) {
@@ -89,6 +92,7 @@ export function GrantDialog({ subject, quotas, onDone, ...callbacks }: GrantProp
           hint="Each ID, such as a ticket's number, grants once."
           {...field("grant")}
         />
+        <ReasonField />
       </RequestForm>
     </Dialog>
   );
@@ -143,8 +147,10 @@ export function VoidDialog({ limit: { policy, subject }, grant, onDone, ...callb
     read: ({ grants }, options) =>
       grants.void(policy, subject, grant.id, { ...options, rebill, dryRun: true }),
   });
-  const send = async (): Promise<void> => {
-    const { used, rebilled } = await writer.client().grants.void(policy, subject, grant.id, { rebill });
+  const send = async (fields: FormData): Promise<void> => {
+    const { used, rebilled } = await writer
+      .client()
+      .grants.void(policy, subject, grant.id, { ...readReason(fields), rebill });
     const billed = rebilled ? ` ${formatInteger(rebilled.amount)} is billed again.` : "";
     onDone(`${isLive ? "Voided the grant. " : ""}${formatInteger(used)} stays spent.${billed}`);
   };
@@ -171,6 +177,7 @@ export function VoidDialog({ limit: { policy, subject }, grant, onDone, ...callb
         <p>
           {rebill ? "The limit and other grants pay first." : "The usage stays paid."} This cannot be undone.
         </p>
+        <ReasonField />
       </RequestForm>
     </Dialog>
   );

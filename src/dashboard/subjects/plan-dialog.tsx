@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import type { Subject, SubjectLimit } from "../../client/index.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { useServices } from "../app/services.ts";
+import { ReasonField, readReason } from "../changes/reason-field.tsx";
 import { formatInteger, formatSubject } from "../format.ts";
 import { useLimits } from "../limits/use-limits.ts";
 import { WriteOff } from "../limits/write-off.tsx";
@@ -31,10 +32,10 @@ export function PlanDialog({ of, onDone, ...callbacks }: DialogProps): VNode {
     const planned = plans.data?.find(({ name }) => name === chosen)?.limits[policy];
     return override?.max ?? planned?.max ?? policies.data?.find(({ name }) => name === policy)?.max;
   };
-  const send = async (): Promise<void> => {
+  const send = async (fields: FormData): Promise<void> => {
     const { changed, warnings = [] } = await writer
       .client()
-      .subjects.update(subject, { plan: chosen || null, ...(next && { next: null }) });
+      .subjects.update(subject, { plan: chosen || null, ...(next && { next: null }) }, readReason(fields));
     const details = warnings.flatMap(({ code, detail }) => (code === "INCLUDED_ABOVE_LIMIT" ? detail : []));
     onDone([changed ? "Changed the plan." : "The plan stays the same.", ...details].join(" "));
   };
@@ -62,6 +63,7 @@ export function PlanDialog({ of, onDone, ...callbacks }: DialogProps): VNode {
           <WriteOff key={usage.policy} policy={usage.policy} usage={usage} max={findMax(usage)} />
         ))}
         <ReadStatus {...plans} />
+        <ReasonField />
       </RequestForm>
     </Dialog>
   );

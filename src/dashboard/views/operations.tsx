@@ -1,7 +1,9 @@
 import type { VNode } from "preact";
+import { useState } from "preact/hooks";
 import { Card } from "../app/card.tsx";
 import { usePermissions } from "../app/permissions.ts";
 import { useAccess } from "../app/services.ts";
+import { ChangesCard } from "../changes/changes-card.tsx";
 import { BackupsCard } from "../operations/backups.tsx";
 import { useExamination } from "../operations/examine.ts";
 import { FindingsCard } from "../operations/findings.tsx";
@@ -21,9 +23,9 @@ export function OperationsPage(): VNode {
         <p class="faint">Loading…</p>
       ) : (
         <p>
-          This view is for operators. It shows the doctor's findings, backups, API tokens and refused Redis
-          commands. Sign in with a token that has the <code>operate</code> permission, such as the one that{" "}
-          <code>raftally token operator</code> prints.
+          This view is for operators. It shows the doctor's findings, backups, API tokens, the history of
+          changes and refused Redis commands. Sign in with a token that has the <code>operate</code>{" "}
+          permission, such as the one that <code>raftally token operator</code> prints.
         </p>
       )}
     </Card>
@@ -32,12 +34,13 @@ export function OperationsPage(): VNode {
 
 function OperatorCards({ managesTokens }: { readonly managesTokens: boolean }): VNode {
   const examination = useExamination(managesTokens);
+  const [revision, setRevision] = useState(0);
   return (
     <>
       <FindingsCard examination={examination} />
       <BackupsCard />
       {managesTokens ? (
-        <TokensCard />
+        <TokensCard onChanged={() => setRevision((count) => count + 1)} />
       ) : (
         <Card name="tokens" title="API tokens">
           <p>
@@ -47,6 +50,7 @@ function OperatorCards({ managesTokens }: { readonly managesTokens: boolean }): 
         </Card>
       )}
       {managesTokens && <WebhooksCard />}
+      <ChangesCard revision={revision} />
       <RefusalsCard examination={examination} />
     </>
   );

@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
+import { ChangesCard } from "../changes/changes-card.tsx";
 import { useLimits } from "../limits/use-limits.ts";
 import { NoticesCard } from "../subjects/notices.tsx";
 import { Overview } from "../subjects/overview.tsx";
@@ -33,6 +34,7 @@ function SubjectPage({ name }: { readonly name: string }): VNode {
       {read.data?.limits.map(
         (limit) => limit.per && <QuotaCard key={limit.policy} {...{ limit, revision }} {...callbacks} />,
       )}
+      <ChangesCard subject={name} revision={revision} />
     </>
   );
 }

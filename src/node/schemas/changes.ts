@@ -30,6 +30,10 @@ const values = z.object({
   tenant: z.string().describe("Of a token").optional(),
   rateLimit: rateLimit.optional(),
   host: z.string().describe("Of a webhook's URL, whose other parts can be secrets").optional(),
+  urlChanged: z
+    .boolean()
+    .describe("Only in `after`: true if any part of a webhook's URL has changed")
+    .optional(),
   concurrency: whole.describe("Of a webhook").optional(),
   retries: whole.describe("How often a webhook was told to send its parked messages").optional(),
   previousSecretUntil: z.iso.datetime().describe("When a webhook's replaced secret stops signing").optional(),
@@ -42,9 +46,7 @@ const change = z.object({
     .describe("The cluster time. As `--until`, it selects the state just before the change"),
   by: z.string().nullable().describe("The name of the caller's token, or null for an anonymous caller"),
   reason: z.string().describe("The request's `Raftally-Reason`").optional(),
-  kind: z
-    .string()
-    .describe(`One of ${CHANGE_KINDS.map((kind) => `\`${kind}\``).join(", ")}. Later releases may add kinds`),
+  kind: z.enum(CHANGE_KINDS).describe("Later releases may add kinds"),
   policies: z.array(z.string()).describe("The policies that the change concerns"),
   subject: z
     .string()

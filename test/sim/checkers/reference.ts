@@ -17,6 +17,7 @@ import {
 } from "../../../src/state-machine/index.ts";
 import { decodeValid } from "../../state-machine/generators/commands.ts";
 import { MemoryTable } from "../../state-machine/kits/memory-table.ts";
+import { checkingChanges } from "../../state-machine/model/change-invariants.ts";
 import { checkingCredits } from "../../state-machine/model/credit-invariants.ts";
 import { applyTraced, type ExpiryTrace, type TracedPayload } from "../../state-machine/model/expiry-trace.ts";
 import { isLimiterOperation } from "../../state-machine/model/naive-limiter.ts";
@@ -141,7 +142,7 @@ export class Reference {
     this.#logTime += payload.elapsed;
     const { settingsChanged } = this.table.totals();
     const { outcomes, trace } = checkingCredits(this.table, () =>
-      applyTraced(this.table, payload, this.#limits),
+      checkingChanges(this.table, payload, () => applyTraced(this.table, payload, this.#limits)),
     );
     this.#traces.set(entry.index, trace);
     if (this.table.totals().settingsChanged !== settingsChanged)

@@ -75,6 +75,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   rebills: { rebills: false },
   safeDefaults: { safeDefaults: false },
   lateWebhooks: { lateWebhooks: false },
+  authors: { authors: false },
   jobs: { jobs: false },
   webhookAfterMs: "size",
   erasures: { erasures: false },

@@ -6,6 +6,7 @@ import {
   type Payload,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
+import { checkingChanges, withAuthors } from "./change-invariants.ts";
 import { checkingCredits } from "./credit-invariants.ts";
 import { applyTraced } from "./expiry-trace.ts";
 import type { Bare, NaiveModel } from "./naive-model.ts";
@@ -19,9 +20,10 @@ export function applyBoth(
 ): { readonly outcomes: ItemOutcome[]; readonly expected: Bare[] } {
   // Without a trace the model goes first, because `storedOrder` reads the table as it is before the entry.
   const expected = payload.budget === undefined ? model.applyPayload(payload) : undefined;
+  const decoded = decodePayload(encodePayload(withAuthors(payload)));
   const { outcomes, trace } = checkingCredits(
     table,
-    () => applyTraced(table, decodePayload(encodePayload(payload)), limits),
+    () => checkingChanges(table, decoded, () => applyTraced(table, decoded, limits), model),
     model,
   );
   return { outcomes, expected: expected ?? model.applyPayload({ ...payload, trace }) };

@@ -1,0 +1,35 @@
+import { expect, it } from "vitest";
+import { versionFormats } from "../../src/base/index.ts";
+import { collectChangeCases } from "../state-machine/model/change-invariants.ts";
+import { sized } from "../support/cases.ts";
+import { range } from "./batch.ts";
+import { calm } from "./tool/features.ts";
+import { World } from "./world.ts";
+
+/** The cluster reaches version 12 after a third of the run. */
+const PROFILE = {
+  ...{ nodes: 3, clients: 2, thinkMs: 100, delayMs: 1, diskMs: 1, faultyMs: 6_000, upgradeMs: 2_000 },
+  ...{ limiters: 1, billers: 1, authors: true, crashEveryMs: 1_500, transferEveryMs: 800 },
+};
+
+it("each change has one record with its author through crashes, in logs of cluster versions 11 and 12", {
+  timeout: 300_000,
+}, () => {
+  const cases = collectChangeCases(() => {
+    for (const seed of range(251, sized(253, 260))) {
+      const drawn = new World(seed, { length: "short" }).profile;
+      new World(seed, { length: "short", profile: { ...calm(drawn), ...PROFILE } }).run();
+    }
+  });
+  const kinds = ["policy", "plan", "override", "assignment", "grant", "void", "reset"];
+  const required = [
+    ...kinds,
+    "an author",
+    "an outdated assignment",
+    `a change in payload format ${versionFormats(11).payload}`,
+  ];
+  expect(
+    required.filter((name) => !cases.has(name)),
+    "never happened",
+  ).toEqual([]);
+});
