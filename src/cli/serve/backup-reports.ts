@@ -35,7 +35,7 @@ function isForbidden(error: unknown): boolean {
   return error instanceof BadResponse && (error.status === 401 || error.status === 403);
 }
 
-/** A cluster that has restarted empty expects no backup, so its alert would never fire. Never rejects. */
+/** A cluster that has lost its data may expect no backup, so its alert would never fire. Never rejects. */
 export async function raiseAlert(node: NodeClient): Promise<boolean> {
   try {
     if ((await node.backupStatus(REQUEST)).due === undefined) await node.announceBackup("1s", REQUEST);
@@ -47,13 +47,16 @@ export async function raiseAlert(node: NodeClient): Promise<boolean> {
 
 /** Returns false if the report should be retried soon. A failure needs no message, because the follower reports its cause. */
 export async function reportLog(
-  { source, foreignNode, copiedUntil }: LogFollower,
+  { source, stranger, strangerNode, copiedUntil }: LogFollower,
   details: Omit<LogReport, "copiedUntil">,
   signal: AbortSignal,
 ): Promise<boolean> {
-  if (foreignNode !== undefined) return await raiseAlert(foreignNode);
-  if (source === undefined || copiedUntil === undefined) return false;
-  return await source.node
+  if (strangerNode !== undefined && !(await raiseAlert(strangerNode))) return false;
+  // A foreign cluster may have a schedule of its own, whose report must stay.
+  if (stranger === "foreign") return true;
+  const node = source?.node ?? strangerNode;
+  if (node === undefined || copiedUntil === undefined) return false;
+  return await node
     .reportBackupLog({ copiedUntil, ...details }, { ...REQUEST, signal })
     .then(() => true, isForbidden);
 }

@@ -170,8 +170,7 @@ export class BackupSchedule {
     await this.#attempt(() => this.#handOver(file));
     this.#reportDueMs = 0;
     const hasPassed = await this.#attempt(() => this.#testReplay(backup, file));
-    if (!this.#stop.aborted)
-      await this.#attempt(() => this.#volume.prune(backup.meta.index, hasPassed !== true));
+    await this.#attempt(() => this.#volume.prune(backup.meta.index, hasPassed === true));
   }
 
   #refuse(stranger: Stranger): CommandFailure {
@@ -197,8 +196,10 @@ export class BackupSchedule {
       const source = await copyState(reload(), part, { terminal, stop: this.#stop });
       const backup = await testRestore(part, this.#folder);
       const verdict = follower.stranger ?? this.#history.judgeBackup(backup);
-      if (verdict === "foreign") await raiseAlert(source);
-      if (verdict === "foreign" || verdict === "reverted") throw this.#refuse(verdict);
+      if (verdict === "foreign" || verdict === "reverted") {
+        await raiseAlert(source);
+        throw this.#refuse(verdict);
+      }
       publishFile(part, file);
       this.#history.addBackup(backup);
       follower.copiedUntil = Math.max(follower.copiedUntil ?? 0, time);
@@ -220,8 +221,8 @@ export class BackupSchedule {
     await announce(reload().values, everyMs, terminal);
   }
 
-  /** Resolves to true unless it rejects, even if there was no log to replay. */
-  async #testReplay({ verified, meta }: CheckedBackup, file: string): Promise<true> {
+  /** Returns false if the test was interrupted, and true even if there was no log to replay. */
+  async #testReplay({ verified, meta }: CheckedBackup, file: string): Promise<boolean> {
     // The --then command may have moved the file.
     if (!verified || !existsSync(file)) return true;
     const isWaiting = (): boolean =>
@@ -230,9 +231,11 @@ export class BackupSchedule {
       (this.#history.position?.index ?? 0) < meta.index;
     const deadline = AbortSignal.any([this.#stop, AbortSignal.timeout(CATCH_UP_MS)]);
     while (isWaiting() && !deadline.aborted) await pause(CHECK_MS, deadline);
+    if (isWaiting() && this.#stop.aborted) return false;
     const beganMs = performance.now();
     try {
-      if (!(await testReplay(file, this.#folder, this.#stop))) return true;
+      const result = await testReplay(file, this.#folder, this.#stop);
+      if (result !== "equal") return result === "uncovered";
       const selfTestMs = Math.ceil(performance.now() - beganMs);
       this.#selfTest = { selfTestMs, selfTestFailed: false };
       if (!this.#options.reload().values.json)

@@ -44,15 +44,19 @@ export async function testRestore(part: string, folder: string): Promise<Checked
 }
 
 /**
- * Returns false if no earlier backup and log lead to `file`.
+ * Returns `uncovered` if no earlier backup and log lead to `file`.
  * @throws {CommandFailure} if they lead to another state, or cannot be replayed.
  */
-export async function testReplay(file: string, folder: string, stop: AbortSignal): Promise<boolean> {
+export async function testReplay(
+  file: string,
+  folder: string,
+  stop: AbortSignal,
+): Promise<"equal" | "uncovered" | "stopped"> {
   try {
     const replay = (scratch: string) => replayToBackup(folder, file, join(scratch, "state.db"), stop);
-    return (await withScratch(folder, replay)) === "equal";
+    return await withScratch(folder, replay);
   } catch (error) {
-    if (stop.aborted) return false;
+    if (stop.aborted) return "stopped";
     throw commandFailure(
       `The previous backup and the log could not be replayed into ${file}, so nothing was pruned.`,
       systemReason(error),

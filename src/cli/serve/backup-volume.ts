@@ -118,10 +118,10 @@ export class BackupVolume {
     this.#budgetBytes = undefined;
   }
 
-  /** Call this after the self-test of the backup at `latestIndex`. If the test has failed, no file expires. */
-  async prune(latestIndex: number, hasFailed: boolean): Promise<void> {
+  /** Call this after the self-test of the backup at `latestIndex`. Unless the test has passed, no file expires. */
+  async prune(latestIndex: number, hasPassed: boolean): Promise<void> {
     this.#neededFrom = latestIndex;
-    if (hasFailed) return;
+    if (!hasPassed) return;
     for (const file of listExpired(await this.#listOwn(), this.#options, latestIndex, Date.now()))
       await this.#delete(file);
   }

@@ -23,6 +23,7 @@ interface Failure {
   readonly reason: string;
   /** True if the node has refused the request, as opposed to being unavailable. */
   readonly isRefusal: boolean;
+  readonly timedOut: boolean;
   probedMs: number;
 }
 
@@ -65,7 +66,8 @@ export class LogSources {
       if (page.index === page.applied) this.#timeoutMs = TIMEOUT_MS.min;
       yield { node, page };
     }
-    if (!hasResponse) this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_MS.max);
+    const hasTimeout = [...this.#failures.values()].some(({ timedOut }) => timedOut);
+    if (!hasResponse && hasTimeout) this.#timeoutMs = Math.min(2 * this.#timeoutMs, TIMEOUT_MS.max);
   }
 
   #probe(node: NodeClient, stop: AbortSignal): void {
@@ -87,6 +89,7 @@ export class LogSources {
       this.#failures.set(node.url, {
         reason: describeFailure(node.url, error),
         isRefusal,
+        timedOut: error instanceof NoResponse && error.timedOut,
         probedMs: performance.now(),
       });
       return undefined;

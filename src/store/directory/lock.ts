@@ -30,7 +30,8 @@ export function lockDirectory(directory: string): DirectoryLock {
   try {
     mkdirSync(directory, { recursive: true, mode: 0o750 });
     database = new Database(join(directory, LOCK_FILE), { timeout: 0 });
-    database.exec("BEGIN EXCLUSIVE");
+    // A journal file would need free space, which a backup schedule can only make once it has the lock.
+    database.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");
   } catch (cause) {
     database?.close();
     if (cause instanceof Error && "code" in cause && cause.code === "SQLITE_BUSY") {

@@ -127,7 +127,7 @@ async function requireRoom(store: NodeStore, directory: string): Promise<void> {
 async function measureSizes(directory: string): Promise<DirectorySizes> {
   let directoryBytes = 0;
   for (const folder of ["", LOG_FOLDER, SNAPSHOT_FOLDER].map((name) => join(directory, name))) {
-    // The lock has a journal only while it is held.
+    // The lock of a killed node of 2.0 leaves a journal behind.
     const names = (await realDisk.list(folder))?.filter((name) => !name.startsWith(LOCK_FILE)) ?? [];
     for (const name of names) directoryBytes += (await fileSize(join(folder, name))) ?? 0;
   }

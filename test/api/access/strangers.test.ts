@@ -41,6 +41,7 @@ describe("a stranger", () => {
     ["GET", "/v1/cluster"],
     ["GET", "/v1/control"],
     ["GET", "/v1/backup"],
+    ["GET", "/v1/backup/log"],
     ["GET", "/metrics"],
   ] as const)("without a token is refused for %s %s, and gets the remedies", async ([method, path]) => {
     const { service, send } = await serve();

@@ -59,3 +59,24 @@ it("deleting the backup schedule needs a token, and keeps the record of the last
   expect(await send(bench, "DELETE", "/v1/backup/schedule")).toEqual({});
   expect(await readStatus(bench)).toEqual({ last });
 });
+
+it("a report on the log shows in the status and the metrics, survives a one-off backup, and ends with a plain due time", async () => {
+  const bench = makeBench();
+  const readMetrics = async (): Promise<string[]> =>
+    (await (await get(bench, "/metrics")).text()).match(/^raftally_backup_(?:log|self)\S+ \d/gm) ?? [];
+  await bench.service.write({ operation: { kind: "setting", name: "backup", value: '{"due":1000}' } });
+  const selfTest = { selfTestMs: 4_000, selfTestFailed: false };
+  const report = { copiedUntil: Date.now() - 2_000_000, shippedUntil: Date.now() - 3_000_000, ...selfTest };
+  await expectRefusal(await put(bench, "/v1/backup/log", report, ""), "TOKEN_REQUIRED");
+  expect((await put(bench, "/v1/backup/log", report)).status).toBe(200);
+  await send(bench, "POST", "/v1/backup/one-off");
+  expect(await readStatus(bench)).toMatchObject({ due: "1970-01-01T00:00:01.000Z", log: selfTest });
+  expect(await readMetrics()).toEqual([
+    'raftally_backup_log_lag_seconds{copy="directory"} 2',
+    'raftally_backup_log_lag_seconds{copy="then-log"} 3',
+    "raftally_backup_self_test_seconds 4",
+    "raftally_backup_self_test_failed 0",
+  ]);
+  await put(bench, "/v1/backup", { next: "7h" });
+  expect(await readMetrics()).toEqual([]);
+});

@@ -43,6 +43,7 @@ describe("a paused cluster", () => {
     ["GET", "/v1/permissions"],
     ["GET", "/v1/tokens"],
     ["GET", "/v1/backup"],
+    ["GET", "/v1/backup/log"],
     ["GET", "/metrics"],
     ["DELETE", "/v1/pause"],
   ] as const)(

@@ -22,6 +22,7 @@ export function needsOperator({ tag, id, method, path }: RouteOperation): boolea
     path.startsWith("/v1/webhooks") ||
     (path.startsWith("/v1/cluster/") && method !== "GET") ||
     path === "/v1/backup" ||
+    path === "/v1/backup/log" ||
     (path.startsWith("/v1/backup/") && method !== "GET") ||
     ["enableDatabases", "resetClock", "resume"].includes(id)
   );

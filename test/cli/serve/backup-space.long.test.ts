@@ -162,9 +162,6 @@ it("a schedule survives a volume without a free byte, even at its start, and the
   await first.until(/NOT being copied/);
   first.child.kill("SIGKILL");
   await first.ended;
-  rmSync(join(volume, "ballast"));
-  rmSync(join(volume, "lock-journal"), { force: true });
-  fill(volume, 0);
   const second = kit.startSchedule(volume, cluster.urls);
   await second.until(/NOT being copied/);
   rmSync(join(volume, "ballast"));

@@ -100,16 +100,7 @@ describe("a backup schedule", { timeout: 600_000 }, () => {
 
     const second = startSchedule(folder, cluster.urls, ...flags);
     await cluster.addNode("n4");
-    await cluster.run(
-      "member",
-      "remove",
-      "n1",
-      "--yes",
-      "--token",
-      OPERATOR,
-      "--url",
-      cluster.urls.join(","),
-    );
+    await cluster.run("member", "remove", "n1", "--token", OPERATOR, "--url", cluster.urls.join(","));
     await cluster.waitForRemoval("n1");
     await stopWriting();
     const index = await awaitCopy(cluster, folder);
@@ -137,8 +128,8 @@ describe("a backup schedule", { timeout: 600_000 }, () => {
     const node = new NodeClient(cluster.node("n1").url, { token: OPERATOR });
     const log = await until(async () => (await node.backupStatus()).log?.selfTestMs, "the report");
     expect(log).toBeGreaterThan(0);
-    const { out } = await raftally(["doctor", "--token", OPERATOR, "--url", node.url]);
-    expect(out).toMatch(/would lose at most \d+ s/);
+    const examine = () => raftally(["doctor", "--token", OPERATOR, "--url", node.url]);
+    await until(async () => /would lose at most \d+ s/.test((await examine()).out), "the doctor's figure");
     await stopWriting();
     await stopSchedule(schedule);
     expect(listFiles(folder, ".log")).not.toContain(oldest);
@@ -282,6 +273,7 @@ describe("a backup schedule", { timeout: 600_000 }, () => {
       () => countMatches(second, REFUSED) >= 2 && existsSync(join(folder, "reverted")),
       "two refusals",
     );
+    await until(async () => (await readFindings(cluster)).includes("backup-overdue"), "the warning");
     await stopSchedule(second);
 
     const stopWriting = keepWriting(cluster);
