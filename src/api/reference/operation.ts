@@ -20,6 +20,7 @@ const PERMISSION_TEXTS: Readonly<Record<RoutePermission, string>> = {
   limit: "Permission: `limit` or `count`.",
   calls: "Permission: that of each call's route.",
   rules: "Permission: `read`, `customers` or `policies`.",
+  changes: "Permission: `read`, `customers`, `policies` or `operate`.",
   customers: "Permission: `customers` or `policies`.",
   policies: "Permission: `policies`.",
   count: "Permission: `count`.",

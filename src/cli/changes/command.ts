@@ -23,7 +23,7 @@ export const changesCommand: Command = command({
   summary: "list who changed a limit, a plan, a grant or a token",
   about: [
     "Lists the changes of the last 400 days, newest first. With a SUBJECT, lists its own changes and those of policies and " +
-      "plans. Only the operator sees the changes of tokens and webhooks.",
+      "plans. The changes of tokens and webhooks need the operate permission.",
     "Pass a change's time as --until to restore or inspect the state just before it.",
   ],
   positionals: ["[SUBJECT]"],

@@ -10,8 +10,8 @@ import type { ChangePage, ChangeRecord, ChangesOptions } from "./types.ts";
 const decodePage = decoder(wire.ChangeRecords);
 
 /**
- * Lists a change if the caller has the `read` or `customers` permission for the prefix `POLICY:` of each policy in it. Only the
- * operator sees the changes of tokens and other settings. Each method throws `Refused` or `Unavailable`.
+ * Lists a change if the caller has the `read` or `customers` permission for the prefix `POLICY:` of each policy in it. The
+ * changes of tokens and other settings need `operate`. Each method throws `Refused` or `Unavailable`.
  */
 export class Changes {
   readonly #requests: Requests;

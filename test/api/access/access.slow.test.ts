@@ -34,6 +34,7 @@ function usersOf(need: RoutePermission): readonly (Permission | undefined)[] {
   if (need === "increment") return ["increment", "count", "write"];
   if (need === "limit") return ["limit", "count", "write"];
   if (need === "calls") return ["limit", "increment", "count", "write"];
+  if (need === "changes") return ["read", "customers", "policies", "operate"];
   if (need === "rules") return ["read", "customers", "policies"];
   if (need === "customers") return ["customers", "policies"];
   return need === "count" ? ["count", "write"] : [need];

@@ -259,11 +259,12 @@ describe("listing the changes", () => {
     await api.grant("g", 5);
     await api.put("api/subjects/gone", { max: 1 });
     await api.ok("DELETE", "/v1/subjects/gone");
-    const [own, support, reader, counter] = await api.tokens(
+    const [own, support, reader, counter, admin] = await api.tokens(
       { read: ["tokens:acme:"], customers: ["tokens:acme:"] },
       { customers: ["tokens:"] },
       { read: [""] },
       { count: [""] },
+      { operate: [""] },
     );
     expect(await kinds(api, "", own)).toBe("");
     expect(await kinds(api, "?subject=acme", own)).toBe("");
@@ -271,6 +272,7 @@ describe("listing the changes", () => {
     expect(await kinds(api, "", reader)).toBe("erasure,grant acme,plan,policy,policy");
     expect(await kinds(api, "?kind=token&kind=access", reader)).toBe("");
     expect(await kinds(api, "?limit=2", AS_OPERATOR)).toBe("access,token");
+    expect(await kinds(api, "", admin)).toBe(`access${",token".repeat(5)}`);
     await expectRefusal(await api.send("GET", "/v1/changes", undefined, counter), "NOT_ALLOWED");
   });
 });

@@ -270,3 +270,19 @@ it("sets and deletes of counters are logged with the caller's name, and a burst 
   expect(lines).toHaveLength(20);
   expect(lines.at(-1)).toMatchObject({ counters: [{ set: "b", value: "49" }], omitted: 30 });
 });
+
+it("a changed expiry is logged, even during a burst of changes to rules", async () => {
+  vi.useFakeTimers({ toFake: ["setTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const lines: Fields[] = [];
+  const api = new UsageBench({ onOperated: (line) => void lines.push({ ...line }) });
+  await api.increment("a", {});
+  for (let max = 1; max <= 30; max++) await api.put("api", { max, window: "1m" });
+  const expiresAt = "2031-01-01T00:00:00.000Z";
+  for (const expires of [expiresAt, "never"]) await api.ok("PUT", "/v1/counters/a/expiry", { expires });
+  expect(lines.flatMap(({ counters = [] }) => counters)).toEqual([
+    { expire: "a", expiresAt },
+    { expire: "a", expiresAt: null },
+  ]);
+  expect(lines.length).toBeLessThan(30);
+});

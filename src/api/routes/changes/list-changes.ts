@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { CHANGE_KINDS, type ChangeKind, DAY_MS, PAGE_MAX } from "../../../base/index.ts";
+import type { Need } from "../../../node/access/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import { escapeSubject, type NodeService } from "../../../node/service/index.ts";
 import {
@@ -30,9 +31,13 @@ const SHARED_KINDS: readonly ChangeKind[] = ["policy", "plan"];
 /** No record of these kinds has a subject, so their indexes are complete. */
 const INDEXED_KINDS: readonly ChangeKind[] = [...SHARED_KINDS, ...OPERATOR_KINDS, "appliedExpiry"];
 
+function isOperator({ authorization }: Call): boolean {
+  return authorization?.caller.isOperator === true;
+}
+
 /** A token for one subject's prefix may be that customer's own, and must not show the staff's names and reasons. */
 function isVisible(call: Call, { kind, policies }: ListedChange): boolean {
-  if (OPERATOR_KINDS.includes(kind)) return call.authorization?.caller.isOperator === true;
+  if (OPERATOR_KINDS.includes(kind)) return isOperator(call);
   return policies.length === 0
     ? mayInspect(call, "")
     : policies.every((name) => mayInspect(call, `${name}:`));
@@ -60,7 +65,8 @@ async function findRecords(
   { among, beforeSerial, limit }: Omit<ChangeRecordsQuery, "kind">,
   isWanted: (record: ListedChange) => boolean,
 ): Promise<{ readonly found: readonly ListedChange[]; readonly next?: number | undefined }> {
-  const options = { ...LINEARIZABLE, needs: () => listingNeeds(call) };
+  const operates: Need[] = isOperator(call) ? [{ permission: "operate", start: undefined }] : [];
+  const options = { ...LINEARIZABLE, needs: () => [...listingNeeds(call), ...operates] };
   const found: ListedChange[] = [];
   let next = beforeSerial;
   for (let examined = 0; examined < EXAMINED_MAX; ) {
@@ -94,7 +100,7 @@ const EXAMPLE = {
 export const listChanges = route({
   method: "GET",
   path: "/v1/changes",
-  permission: "rules",
+  permission: "changes",
   shed: "never",
   id: "listChanges",
   tag: "Limiting",
@@ -102,8 +108,8 @@ export const listChanges = route({
   description:
     `Lists the changes of the last ${CHANGE_KEPT_MS / DAY_MS} days, newest first. Continue until a page has no \`next\`, even ` +
     "after a short or empty page. `before` is null for a creation, and `after` for a deletion.\n\n" +
-    "The caller's permissions must cover the prefix `POLICY:` of each policy in a change, or all keys if it has none. Only the " +
-    "operator sees the changes of tokens, access, webhooks and databases, and `resume`.",
+    "The caller's permissions must cover the prefix `POLICY:` of each policy in a change, or all keys if it has none. The changes " +
+    "of tokens, access, webhooks and databases, and `resume`, need `operate`.",
   help: "?subject=&kind=&policy=&cursor=",
   query: query({
     subject: z.string().optional().meta({
