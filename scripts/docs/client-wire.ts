@@ -152,6 +152,9 @@ interface Source {
 /** Fewer equal fields may be a coincidence. */
 const BASE_FIELDS_MIN = 4;
 
+/** The formatter gives each literal of a longer union its own line. */
+const LITERALS_PER_LINE_MAX = 10;
+
 const HEADER = `/** Generated from src/node/schemas by \`npm run docs\`. Do not edit. */
 
 import {
@@ -210,7 +213,7 @@ function translateFields({ properties = {}, required = [] }: JsonSchema, indent:
     const description = notNull ? field.description?.replace(/\bnull\b/, "absent") : field.description;
     const comment = description === undefined ? "" : `${inner}/** ${description} */\n`;
     return {
-      type: `${comment}${inner}readonly ${name}${isRequired ? "" : "?"}: ${type};\n`,
+      type: `${comment}${inner}readonly ${name}${isRequired ? "" : "?"}: ${type};\n`.replace(": \n", ":\n"),
       reader: `${inner}${name}: ${isRequired ? reader : `optional(${formatArgument(reader, inner)})`},\n`,
     };
   });
@@ -232,6 +235,11 @@ function translate(schema: JsonSchema, indent: string): Source {
   // Error codes stay plain strings, because a later server may add codes.
   if (values !== undefined && !values.every((value) => Object.hasOwn(ERRORS, String(value)))) {
     const literals = values.map((value) => JSON.stringify(value));
+    if (literals.length > LITERALS_PER_LINE_MAX)
+      return {
+        type: literals.map((literal) => `\n${indent}  | ${literal}`).join(""),
+        reader: `oneOf(\n${literals.map((literal) => `${indent}  ${literal},\n`).join("")}${indent})`,
+      };
     return { type: literals.join(" | "), reader: `oneOf(${literals.join(", ")})` };
   }
   switch (schema.type) {
