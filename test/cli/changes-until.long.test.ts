@@ -1,4 +1,6 @@
 import { expect, it } from "vitest";
+import { RaftallyClient } from "../../src/client/index.ts";
+import { start } from "./processes.ts";
 import {
   awaitCopy,
   makeFolder,
@@ -9,6 +11,8 @@ import {
   stopSchedule,
 } from "./serve/schedule-kit.ts";
 import { raftally } from "./terminal.ts";
+
+const READY = /"url":"([^"]+)"/;
 
 it("the time that raftally changes prints for a change selects, as --until, the rules just before that change", async () => {
   const cluster = await startCluster({ size: 1 });
@@ -29,8 +33,11 @@ it("the time that raftally changes prints for a change selects, as --until, the 
   await stopSchedule(schedule);
   const earlier: unknown[] = [];
   for (const line of (await run("changes --limit 2")).split("\n")) {
-    const exported = await run(`policy export --from-backup ${folder} --until ${line.split(" ")[0]}`);
-    earlier.push(JSON.parse(exported).policies.tokens.max);
+    const [time = ""] = line.split(" ");
+    const past = start(["dev", "--port", "0", "--json", "--from-backup", folder, "--until", time]);
+    await past.until(READY);
+    const client = new RaftallyClient({ urls: [READY.exec(past.text())?.[1] ?? ""], timeoutMs: 60_000 });
+    earlier.push((await client.policies.get("tokens"))?.max);
   }
-  expect(earlier).toEqual([200, 100]);
+  expect(earlier).toEqual([200n, 100n]);
 });
