@@ -1,8 +1,10 @@
 /** Judges the copy of the log that a backup schedule makes. The thresholds are those of the alerts. */
 
 import { formatTimeSpan, type MetricsText } from "../../base/index.ts";
-import type { BackupLog } from "../encoding/wire.ts";
+import type { BackupStatus } from "../index.ts";
 import type { Finding } from "./finding.ts";
+
+export type BackupLog = NonNullable<BackupStatus["log"]>;
 
 /** A node that the schedule does not poll learns of its progress once a minute, and `--then-log` gets a file once a minute. */
 const LAG_MS_MAX = 300_000;

@@ -211,3 +211,33 @@ it("on the node's disk, the log stops before the node's reserve", { timeout: 300
     return run.error.includes("NOT being copied");
   }, "the log's copy pauses");
 });
+
+it("on a filling volume, the log deletes its files before the last backup, and a backup deletes the surplus ones", {
+  timeout: 300_000,
+}, async (context) => {
+  const volume = mountDisk(context, 16);
+  const cluster = await kit.startCluster({ size: 1 });
+  const run = async (backups: number, ...flags: string[]): Promise<void> => {
+    const schedule = kit.startSchedule(volume, cluster.urls, ...flags);
+    await kit.awaitCopy(cluster, volume);
+    await until(() => kit.countMatches(schedule, kit.SAVED) >= backups, "the backups");
+    await kit.stopSchedule(schedule);
+  };
+  await run(1);
+  await growLog(cluster.node("n1").url);
+  await run(0);
+  const oldLogs = kit.listFiles(volume, ".log");
+  await run(6, "--every", "1s");
+  const backups = kit.listFiles(volume, ".backup");
+  fill(volume, 0);
+  await run(0);
+  expect(kit.listFiles(volume, ".log").filter((name) => oldLogs.includes(name))).toEqual([]);
+  expect(kit.listFiles(volume, ".backup")).toEqual(backups);
+
+  // Backups expire only after a new one is saved, for which there is no room.
+  for (const name of kit.listFiles(volume, ".log")) rmSync(join(volume, name));
+  rmSync(join(volume, "ballast"));
+  fill(volume, 0);
+  await kit.startSchedule(volume, cluster.urls, "--every", "1s", "--keep", "2").until(kit.SAVED);
+  expect(kit.listFiles(volume, ".backup")).not.toContain(backups[0]);
+});

@@ -29,7 +29,7 @@ describe("the history in a schedule's directory", () => {
   it.each<[string, LogPage, Verdict]>([
     ["has the next entries", page(30), "continues"],
     ["has a new member", page(30, GROWN), "continues"],
-    ["has deleted the next entry", page(30, { status: "gone" }), "gap"],
+    ["has compacted its log", page(30, { status: "gone" }), "gap"],
     ["has skipped an entry", page(30, { skipped: 20 }), "gap"],
     ["has other entries", page(30, { status: "differs" }), "reverted"],
     [
