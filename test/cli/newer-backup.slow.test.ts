@@ -59,7 +59,8 @@ describe("a backup from a node with a newer storage format", { timeout: 120_000 
     await until(() => requests.includes("PUT /v1/backup"), "the announcement");
     job.child.kill("SIGTERM");
     expect((await job.ended).error).toContain(VERSION);
-    expect(readdirSync(folder).map((name) => readFileSync(join(folder, name)).equals(bytes))).toEqual([true]);
+    const names = readdirSync(folder).filter((name) => name !== "lock");
+    expect(names.map((name) => readFileSync(join(folder, name)).equals(bytes))).toEqual([true]);
   });
 
   it("makes raftally export fail and name the version that it needs", async () => {

@@ -15,9 +15,10 @@ import { traceSyncs } from "../support/sync-trace.ts";
 const OLD = "raftally-2020-01-01T00-00-00Z.backup";
 
 let url: string;
+let bytes: Buffer;
 beforeAll(async () => {
   const directory = temporaryDirectory();
-  const bytes = readFileSync((await oldBackup(directory.path, 4)).file);
+  bytes = readFileSync((await oldBackup(directory.path, 4)).file);
   directory.remove();
   const server = createServer((request, response) => {
     response.end(request.method === "GET" && request.url === "/v1/backup" ? bytes : "{}");
@@ -44,7 +45,7 @@ function save(command: string, options: readonly string[] = []) {
 
 /** Runs the schedule for one backup, which replaces an older one. */
 function schedule(options: readonly string[] = []) {
-  writeFileSync(join(folder, OLD), "");
+  writeFileSync(join(folder, OLD), bytes);
   const flags = ["--every", "6h", "--keep", "1", "--then", "kill $PPID; true", "--url", url];
   return traceSyncs(root, [EXECUTABLE, "backup", folder, ...flags], options);
 }
@@ -95,6 +96,6 @@ describe("the sync of a backup's or export's folder", () => {
   it("makes the schedule report an I/O error, and keep the older backup", async () => {
     const { error } = await schedule(failOnFolder("fsync:error=EIO:signal=TERM"));
     expect(error).toContain(join(folder, "raftally-"));
-    expect(readdirSync(folder).sort()).toEqual([OLD, expect.stringMatching(/\.backup$/)]);
+    expect(readdirSync(folder).sort()).toEqual(["lock", OLD, expect.stringMatching(/\.backup$/)]);
   });
 });

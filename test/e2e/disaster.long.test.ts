@@ -23,7 +23,8 @@ it("after all nodes are lost, the latest scheduled backup restores every earlier
   const made = (): readonly string[] => readdirSync(elsewhere).filter((name) => NAME.test(name));
   const acknowledgedAt: number[] = [];
   const seen = new Set<string>();
-  while (seen.size < 3) {
+  // The oldest backup is deleted only after the self-test of the third.
+  while (seen.size < 3 || made().length > 2) {
     await client.increment("orders");
     acknowledgedAt.push(Date.now());
     for (const name of made()) seen.add(name);

@@ -3,6 +3,7 @@ import { LogFollower } from "../../../src/cli/serve/log-follower.ts";
 import { LogHistory } from "../../../src/cli/serve/log-history.ts";
 import { LogSources } from "../../../src/cli/serve/log-sources.ts";
 import { BadResponse, type LogPage, NodeClient, NoResponse } from "../../../src/client/index.ts";
+import { realDisk } from "../../../src/store/disk.ts";
 import { LogWriter, listLogNames, listStretches } from "../../../src/store/index.ts";
 import { makeFolder } from "./schedule-kit.ts";
 import { backup, HOUR_MS, manifest, page } from "./schedule-samples.ts";
@@ -108,6 +109,22 @@ describe("the follower of a cluster's log", () => {
     history.addBackup(manifest(51));
     await pollBoth(page(51, { time: 4 * HOUR_MS }));
     expect(follower.copiedUntil).toBe(4 * HOUR_MS);
+  });
+
+  it("does not continue a file after a gap, even if its first frame could not be written", async () => {
+    const { pollBoth, listRanges } = await startFollower();
+    const create = realDisk.create;
+    vi.spyOn(realDisk, "create").mockImplementationOnce(async (path) => {
+      const file = await create(path);
+      vi.spyOn(file, "sync").mockRejectedValueOnce(new Error("ENOSPC"));
+      return file;
+    });
+    await pollBoth(page(11, { entries: ENTRIES }));
+    for (let polls = 0; polls < 3; polls++) await pollBoth(page(50, { status: "gone" }));
+    expect(listRanges()).toEqual([
+      [10, 10],
+      [50, 50],
+    ]);
   });
 
   it("continues after a gap from a backup that was made meanwhile", async () => {
