@@ -23,7 +23,8 @@ export async function handleWebhook(options: WebhookOptions, body: Buffer, signa
   };
   const customer = String(object.customer);
   if (object.object === "checkout.session") {
-    const tokens = object.metadata?.["tokens"];
+    // A session that has expired can have the payment status "no_payment_required" too.
+    const tokens = object.status === "complete" && object.metadata?.["tokens"];
     if (tokens && object.customer === null) throw new Error(`the session ${object.id} has no customer`);
     // A 100% coupon has the status "no_payment_required".
     if (!tokens || object.payment_status === "unpaid") return;
@@ -52,11 +53,11 @@ export async function handleWebhook(options: WebhookOptions, body: Buffer, signa
     const running = newestFirst.find((one) => one.created <= created && created < (one.ended_at ?? Infinity));
     const hasLostPlan = readPlan(object) === null && readPlan(before);
     if ((readPlan(object) || hasLostPlan) && (running ?? object).id === object.id)
-      await client.subjects.update(customer, describe(object, created, plans));
+      await client.subjects.update(customer, await describe(options, object, created));
   }
   // Events of the same second have no order, so the current subscription has the last word.
   const current = newestFirst.find(isLive) ?? newestFirst[0] ?? unlisted.find((one) => !isLive(one));
-  if (current !== undefined) await client.subjects.update(customer, describe(current, now, plans));
+  if (current !== undefined) await client.subjects.update(customer, await describe(options, current, now));
   const forgotten = unlisted.find(isLive);
   if (forgotten !== undefined) throw new Error(`the prices ${listPrices(forgotten)} have no plan`);
 }
@@ -91,14 +92,25 @@ function toDate(seconds: number): Date {
   return new Date(Math.round(seconds * 1_000));
 }
 
+/** Stripe moves a billing date by adding a trial to the paid subscription. A setup fee does not count as paying. */
+async function hasPaid(stripe: Stripe, subscription: Stripe.Subscription, asOf: number): Promise<boolean> {
+  const { data } = await stripe.invoices.list({ subscription: subscription.id, status: "paid", limit: 100 });
+  return data.some(({ subtotal, created, billing_reason: reason }) => {
+    const paidBefore = reason === "subscription_create" ? (subscription.trial_start ?? 0) : asOf;
+    return subtotal > 0 && created < paidBefore;
+  });
+}
+
 /** Returns the plan, the anchor and the scheduled change at `asOf`. Stripe's timestamps are in seconds. */
-function describe(
+async function describe(
+  { stripe, plans }: WebhookOptions,
   subscription: Stripe.Subscription,
   asOf: number,
-  plans: WebhookOptions["plans"],
-): SubjectPatch {
+): Promise<SubjectPatch> {
   const { status, billing_cycle_anchor: anchor, trial_end: trialEnd, schedule } = subscription;
   const end = subscription.ended_at ?? subscription.cancel_at ?? Infinity;
+  const isInTrial = (time: number): boolean => Math.min(time, end) < (trialEnd ?? 0);
+  const movesBillingDate = isInTrial(asOf) && (await hasPaid(stripe, subscription, asOf));
   const { phases = [], current_phase: running } = (typeof schedule === "object" && schedule) || {};
   const phase = phases.find(({ start_date }) => start_date === running?.end_date);
   const planAt = (time: number): string | null => {
@@ -109,18 +121,15 @@ function describe(
         : listPrices(subscription);
     const plan = findPlan(prices, plans);
     if (plan === undefined) throw new Error(`the prices ${prices} have no plan`);
-    return plan && time < (trialEnd ?? 0) ? "trial" : plan;
+    return plan && isInTrial(time) && !movesBillingDate ? "trial" : plan;
   };
-  const stateAt = (time: number) => ({
-    plan: planAt(time),
+  const stateAt = (time: number) => {
+    if (movesBillingDate && isInTrial(time)) return { plan: planAt(time) };
     // Until the billing anchor, the period counts from the trial's end, or before that from its start.
-    anchor: toDate(
-      [anchor, trialEnd ?? Infinity].find((start) => start <= Math.min(time, end)) ??
-        subscription.trial_start ??
-        subscription.start_date,
-    ),
-    newPeriod: true,
-  });
+    const start = [anchor, trialEnd ?? Infinity].find((start) => start <= Math.min(time, end));
+    const firstStart = subscription.trial_start ?? subscription.start_date;
+    return { plan: planAt(time), anchor: toDate(start ?? firstStart), newPeriod: true };
+  };
   const from = Math.min(
     ...[anchor, trialEnd ?? 0, phase?.start_date ?? 0, end].filter((time) => time > asOf && time <= end),
   );

@@ -30,6 +30,10 @@ interface Schedule extends Pick<Stripe.SubscriptionSchedule, "id" | "object" | "
   readonly phases: readonly { start_date: number; end_date: number; items: [{ price: string }] }[];
 }
 
+interface Invoice extends Pick<Stripe.Invoice, "created" | "subtotal" | "billing_reason"> {
+  readonly subscription: string;
+}
+
 export interface Webhook {
   readonly type: Stripe.Event.Type;
   readonly created: number;
@@ -52,6 +56,7 @@ export class FakeStripe {
   /** Stripe does not document whether a list accepts the ID of a deleted customer as its filter. */
   listsDeletedCustomer = true;
   readonly #newestFirst: Subscription[] = [];
+  readonly #paidInvoices: Invoice[] = [];
   readonly #send: (webhook: Webhook) => void;
   #ids = 0;
   #isDeleted = false;
@@ -66,7 +71,7 @@ export class FakeStripe {
   }
 
   /** Without a trial, the subscription is `incomplete` until its first invoice is paid. */
-  subscribe(price: string, trialEnd?: number): Subscription {
+  subscribe(price: string, trialEnd?: number, setupFee: number = 0): Subscription {
     const now = toSeconds(Date.now());
     const subscription: Subscription = {
       id: `sub_${++this.#ids}`,
@@ -84,12 +89,19 @@ export class FakeStripe {
       schedule: null,
     };
     this.#newestFirst.unshift(subscription);
+    if (trialEnd !== undefined) this.#invoice(subscription, setupFee, "subscription_create");
     this.#emit("customer.subscription.created", subscription);
     return subscription;
   }
 
   update(subscription: Subscription, fields: Partial<Subscription>): void {
     const before = fields.items && { items: subscription.items };
+    if (fields.status === "active" && subscription.status !== "active")
+      this.#invoice(
+        subscription,
+        2_000,
+        subscription.status === "incomplete" ? "subscription_create" : "subscription_cycle",
+      );
     Object.assign(subscription, fields);
     const type = fields.status === "canceled" ? "deleted" : "updated";
     this.#emit(
@@ -100,6 +112,18 @@ export class FakeStripe {
       },
       before,
     );
+  }
+
+  /** Adds or extends a trial, as support does to move the billing date. @param keepsStart - leaves `trial_start` at an earlier trial's. */
+  setTrialEnd(subscription: Subscription, end: number, keepsStart: boolean = true): void {
+    const start = (keepsStart ? subscription.trial_start : null) ?? toSeconds(Date.now());
+    this.#invoice(subscription, 0, "subscription_update");
+    this.update(subscription, {
+      status: "trialing",
+      trial_start: start,
+      trial_end: end,
+      billing_cycle_anchor: end,
+    });
   }
 
   /** Keeps the billing anchor, and releases the schedule. */
@@ -146,8 +170,30 @@ export class FakeStripe {
       id: `cs_${++this.#ids}`,
       object: "checkout.session",
       customer,
+      status: "complete",
       payment_status: status,
       metadata: { tokens: String(tokens) },
+    });
+  }
+
+  /** The customer has entered a 100% coupon, and left the page. */
+  abandonTopUp(tokens: number, customer: string | null): void {
+    this.#emit("checkout.session.expired", {
+      id: `cs_${++this.#ids}`,
+      object: "checkout.session",
+      customer,
+      status: "expired",
+      payment_status: "no_payment_required",
+      metadata: { tokens: String(tokens) },
+    });
+  }
+
+  #invoice({ id }: Subscription, subtotal: number, reason: Invoice["billing_reason"]): void {
+    this.#paidInvoices.unshift({
+      subscription: id,
+      created: toSeconds(Date.now()),
+      subtotal,
+      billing_reason: reason,
     });
   }
 
@@ -167,6 +213,13 @@ export class FakeStripe {
     this.requests.push(pathname);
     if (pathname === `/v1/customers/${CUSTOMER}`)
       return Response.json({ id: CUSTOMER, object: "customer", ...(this.#isDeleted && { deleted: true }) });
+    if (pathname === "/v1/invoices") {
+      assert.equal(query.get("status"), "paid");
+      const data = this.#paidInvoices.filter(
+        ({ subscription }) => subscription === query.get("subscription"),
+      );
+      return Response.json({ object: "list", data, has_more: false });
+    }
     assert.deepEqual([pathname, query.get("customer")], ["/v1/subscriptions", CUSTOMER]);
     if (this.#isDeleted && !this.listsDeletedCustomer)
       return Response.json(

@@ -183,6 +183,55 @@ it("starts the first paid month when the trial ends, and does not restart it whe
   expect(await read()).toEqual({ plan: "pro", next: undefined, remaining: 3_970, resetAt: "04-24T12:15" });
 });
 
+it.for([
+  ["that began without a trial", false, true],
+  ["whose trial_start stays that of its first trial", true, true],
+  ["whose trial_start moves", true, false],
+] as const)(
+  "keeps the plan and usage of a paid subscription %s when trial_end moves its billing date",
+  async ([, hadTrial, keepsStart]) => {
+    const { stripe, outbox, deliver, goTo, read, use } = await start();
+    const subscription = stripe.subscribe(
+      "price_pro",
+      hadTrial ? toSeconds(Date.parse("2030-03-12T12:15Z")) : undefined,
+    );
+    if (hadTrial) goTo("03-12T12:15");
+    stripe.update(subscription, { status: "active" });
+    await deliver([...outbox]);
+    await use(700);
+    goTo("03-20T08:00");
+    stripe.setTrialEnd(subscription, toSeconds(Date.parse("2030-04-01T06:00Z")), keepsStart);
+    await deliver([...outbox, ...outbox.toReversed()]);
+    expect(await read()).toEqual({ plan: "pro", next: "pro", remaining: 3_300, resetAt: "04-01T06:00" });
+    goTo("04-01T06:00");
+    expect(await read()).toEqual({ plan: "pro", next: undefined, remaining: 4_000, resetAt: "05-01T06:00" });
+  },
+);
+
+it("keeps the billing month of a paid subscription that is cancelled before its moved billing date", async () => {
+  const { stripe, outbox, deliver, buy, goTo, read } = await start();
+  const subscription = buy();
+  await deliver();
+  goTo("03-20T08:00");
+  stripe.setTrialEnd(subscription, toSeconds(Date.parse("2030-04-01T06:00Z")));
+  goTo("03-21T08:00");
+  stripe.cancel(subscription);
+  await deliver([...outbox]);
+  goTo("04-02T08:00");
+  await deliver(outbox.slice(-1));
+  expect(await read()).toMatchObject({ plan: undefined, resetAt: "04-10T12:15" });
+});
+
+it("keeps the trial's plan if support extends a trial that has a setup fee", async () => {
+  const { stripe, deliver, goTo, read } = await start();
+  const subscription = stripe.subscribe("price_pro", toSeconds(Date.parse("2030-03-24T12:15Z")), 500);
+  goTo("03-20T08:00");
+  stripe.setTrialEnd(subscription, toSeconds(Date.parse("2030-04-01T06:00Z")));
+  goTo("03-20T09:00");
+  await deliver();
+  expect(await read()).toMatchObject({ plan: "trial", next: "pro" });
+});
+
 it("renews the monthly quota on the 30th after a trial from 31 March to 30 April", async () => {
   const { stripe, deliver, goTo, read } = await start();
   goTo("03-31T09:00");
@@ -265,6 +314,16 @@ it("adds the credits of a purchase with a 100% coupon", async () => {
   await deliver();
   expect(await read()).toMatchObject({ remaining: 70 });
 });
+
+it.for([CUSTOMER, null])(
+  "ignores an expired Checkout Session, with or without a customer (%#)",
+  async (customer) => {
+    const { stripe, deliver, read } = await start();
+    stripe.abandonTopUp(70, customer);
+    await deliver();
+    expect(await read()).toMatchObject({ remaining: 0 });
+  },
+);
 
 it("a top-up pays for its own month's usage although its webhook arrives in the next month", async () => {
   const { client, service, stripe, deliver, goTo, use } = await start();
