@@ -74,7 +74,10 @@ function policyReads(table: WorkingSet, policy: Policy, keys: readonly string[])
 
 export function expiryReads(table: WorkingSet): StateQuery[] {
   const policies = table.rows(RULES).policies();
-  return policies.map((policy) => ({ kind: "outdatedPeriods", policy, after: "", limit: ALL }));
+  return policies.flatMap((policy): StateQuery[] => [
+    { kind: "outdatedPeriods", policy, after: "", limit: ALL },
+    { kind: "expiringPeriods", policy: policy.name },
+  ]);
 }
 
 export function dryRuns(command: Command, time: number): StateQuery[] {
