@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { WEBHOOK_CASES } from "../state-machine/model/naive-plans.ts";
+import { WEBHOOK_CASES, WINDOW_CASES } from "../state-machine/model/naive-plans.ts";
 import { sized } from "../support/cases.ts";
 import { range } from "./batch.ts";
 import { calm } from "./tool/features.ts";
@@ -11,7 +11,7 @@ const PROFILE = {
   ...{ limiters: 1, billers: 1, lateWebhooks: true, crashEveryMs: 1_500, transferEveryMs: 800 },
 };
 
-it("repeated sign-ups and expired grants match the reference model through faults and the upgrade", {
+it("repeated sign-ups, expired grants and shortened windows match the reference model through faults and the upgrade", {
   timeout: 300_000,
 }, () => {
   const seen = new Set<string>();
@@ -22,7 +22,7 @@ it("repeated sign-ups and expired grants match the reference model through fault
     for (const name of world.modelCases) seen.add(name);
   }
   expect(
-    WEBHOOK_CASES.filter((name) => !seen.has(name)),
+    [...WEBHOOK_CASES, ...WINDOW_CASES].filter((name) => !seen.has(name)),
     "never happened",
   ).toEqual([]);
 });

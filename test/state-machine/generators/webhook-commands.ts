@@ -1,4 +1,4 @@
-/** Sign-ups and top-ups that arrive again or late, for the policies and plans of plan-commands.ts. */
+/** Sign-ups and top-ups that arrive again or late, for the policies and plans of plan-commands.ts, and windows that change. */
 
 import { Prng } from "../../../src/base/index.ts";
 import {
@@ -33,7 +33,17 @@ export class WebhookDrawer {
     if (dice < 0.25) return this.#signUpTwice(time - (time % 1_000));
     if (dice < 0.55) return [this.#record(time), this.#record(time)];
     if (dice < 0.6) return [{ ...check({ ...LIMIT, cost: 0n }), resets: true }];
-    return [this.#topUp(time)];
+    return dice < 0.7 ? [this.#checkWindow(), this.#checkWindow()] : [this.#topUp(time)];
+  }
+
+  #checkWindow(): Operation {
+    const prng = this.#prng;
+    const rule = {
+      algorithm: "fixed",
+      max: prng.pick([2n, 50n]),
+      windowMs: prng.pick([500, HOUR_MS, 40 * DAY_MS]),
+    } as const;
+    return check({ key: "deployed", rule, cost: prng.pick([0n, 1n, 2n]) });
   }
 
   #signUpTwice(now: number): Assign[] {

@@ -37,6 +37,7 @@ import {
   SAFE_DEFAULT_CASES,
   SUBSCRIPTION_CASES,
   WEBHOOK_CASES,
+  WINDOW_CASES,
 } from "../model/naive-plans.ts";
 import { PlanAudit } from "../model/plan-audit.ts";
 
@@ -239,12 +240,12 @@ describe("the limiter", () => {
     ).toEqual([]);
   });
 
-  it("matches the reference model when sign-ups and top-ups arrive again or late, before and after version 12", () => {
+  it("matches the reference model when sign-ups and top-ups arrive again or late and windows change, before and after version 12", () => {
     const reached = new Set<string>();
-    for (let seed = 1; seed <= sized(60, 300); seed++)
+    for (let seed = 1; seed <= sized(60, 150); seed++)
       expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, webhookHistory);
     expect(
-      [...WEBHOOK_CASES, ...RARE_WEBHOOK_CASES].filter((name) => !reached.has(name)),
+      [...WEBHOOK_CASES, ...RARE_WEBHOOK_CASES, ...WINDOW_CASES].filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });

@@ -1209,9 +1209,15 @@ export class NaiveLimiter {
     return isClaimed ? { ...target, claim: { amount: BigInt(target.serial), since: time } } : target;
   }
 
-  #count({ key, period, claim }: Target, { max, windowMs, keepMs }: Rule, hasPolicy: boolean): Account {
+  #count({ key, period, claim }: Target, rule: Rule, hasPolicy: boolean): Account {
     const now = this.#now;
-    const stored: Omit<Counter, "revision" | "ids"> = this.#counter(key) ?? { value: 0n };
+    const mayCap = this.hasBillingRecord && !hasPolicy;
+    const periods = this.policies.get(key.split(":")[0] ?? "")?.periods.stored ?? [];
+    const isOwned = mayCap && [...periods].some((one) => one.key === key);
+    const { max, windowMs, keepMs }: Partial<Rule> & Pick<Rule, "max"> = isOwned ? { max: rule.max } : rule;
+    const found: Omit<Counter, "revision" | "ids"> = this.#counter(key) ?? { value: 0n };
+    const isShortened = mayCap && windowMs !== undefined && (found.expiry ?? 0) > now + windowMs;
+    const stored = isShortened ? { ...found, expiry: undefined } : found;
     const storedOffset = (hasPolicy ? this.#read(`offset ${key}`)?.amount : undefined) ?? 0n;
     const newExpiry =
       period === undefined
@@ -1260,7 +1266,7 @@ export class NaiveLimiter {
               amount: offset,
             });
           if (!isWritten) return [];
-          this.#note("windows that got their TTL back", isEndless);
+          this.#note(isShortened ? "windows shortened" : "windows that got their TTL back", isEndless);
           if (claim !== undefined && period !== undefined)
             this.#write(`owner ${key}`, period.until + (keepMs ?? 400 * DAY_MS), {
               ...claim,

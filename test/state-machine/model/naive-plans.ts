@@ -119,7 +119,11 @@ export const RETRY_CASES = [
   "excesses that a window remembered",
 ] as const;
 
+/** The rule of payload format 11 for a request's fixed window. */
+export const WINDOW_CASES = ["windows shortened"] as const;
+
 export type PlanCase = (
+  | typeof WINDOW_CASES
   | typeof WEBHOOK_CASES
   | typeof RARE_WEBHOOK_CASES
   | typeof JOB_CASES

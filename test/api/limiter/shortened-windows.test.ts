@@ -1,0 +1,75 @@
+/** Rules in the request whose fixed window is shorter than the expiry of their counter. */
+
+import { beforeEach, describe, expect, it } from "vitest";
+import { DAY_MS } from "../../../src/base/index.ts";
+import { UsageBench } from "../kits/usage-kit.ts";
+
+const HOUR_MS = 3_600_000;
+const DAILY = { key: "searches:ada", max: 2_000, window: "1d" };
+const HOURLY = { ...DAILY, max: 100, window: "1h" };
+
+let api: UsageBench;
+const pass = (ms: number) => api.passTo(new Date(api.service.time + ms).toISOString());
+const readExpiry = async (key: string) => (await api.get(`/v1/counters/${key}`))["expiresAt"];
+
+beforeEach(() => {
+  api = new UsageBench();
+  return () => api.service.telemetry.close();
+});
+
+describe("after a window is shortened from a day to an hour", () => {
+  it("a refused caller waits an hour, which its retries do not prolong", async () => {
+    await api.limit({ ...DAILY, cost: 500 });
+    // The front end decides the next check of a refused caller by a read.
+    expect(await api.limit({ ...DAILY, max: 500 })).toMatchObject({ allowed: false, retryAfterMs: DAY_MS });
+    expect(await api.limit(HOURLY)).toMatchObject({ allowed: false, used: 500, retryAfterMs: HOUR_MS });
+    await pass(HOUR_MS - 1_000);
+    expect(await api.limit(HOURLY)).toMatchObject({ allowed: false, retryAfterMs: 1_000 });
+    await pass(1_000);
+    expect(await api.limit(HOURLY)).toMatchObject({ allowed: true, used: 1 });
+  });
+
+  it("an allowed caller keeps its usage for an hour", async () => {
+    await api.limit({ ...DAILY, cost: 50 });
+    expect(await api.limit(HOURLY)).toMatchObject({ allowed: true, used: 51, resetAfterMs: HOUR_MS });
+    await pass(HOUR_MS);
+    expect(await api.limit(HOURLY)).toMatchObject({ used: 1 });
+  });
+
+  it("a window that ends sooner keeps its end", async () => {
+    await api.limit({ ...DAILY, cost: 500 });
+    await pass(DAY_MS - 1_000);
+    expect(await api.limit(HOURLY)).toMatchObject({ retryAfterMs: 1_000 });
+  });
+
+  it("a dry run changes no expiry", async () => {
+    const { resetAt } = await api.limit({ ...DAILY, cost: 500 });
+    await api.limit({ ...HOURLY, dryRun: true });
+    expect(await readExpiry(DAILY.key)).toBe(resetAt);
+  });
+
+  it("the caller waits for the day before cluster version 12", async () => {
+    api.service.logVersion = 11;
+    await api.limit({ ...DAILY, cost: 500 });
+    expect(await api.limit(HOURLY)).toMatchObject({ retryAfterMs: DAY_MS });
+  });
+});
+
+it("a policy's window keeps a TTL that an operator has prolonged", async () => {
+  await api.put("api", { max: 1, window: "1h" });
+  await api.limit({ policy: "api", subject: "ada" });
+  await api.ok("PUT", "/v1/counters/api:ada:window", { value: 1, expires: "1d" });
+  expect(await api.limit({ policy: "api", subject: "ada" })).toMatchObject({ retryAfterMs: DAY_MS });
+});
+
+it.for([undefined, "400d"])(
+  "a rule that names a period of a policy with expires %s leaves its expiry",
+  async (expires) => {
+    await api.put("tokens", { max: 100, per: "month", expires });
+    const key = String((await api.record("a", 5))["key"]);
+    const before = await readExpiry(key);
+    await api.limit({ key, max: 100, window: "1s" });
+    await api.limit({ key: "tokens:acme", max: 100, per: "month", expires: "1s" });
+    expect(await readExpiry(key)).toBe(before);
+  },
+);
