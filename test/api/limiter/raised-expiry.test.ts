@@ -39,7 +39,7 @@ describe("an acknowledged raise of expires", () => {
   it.for([
     ["PATCH", RAISE],
     ["PUT", { max: 100, per: "month" }],
-  ] as const)("by %s keeps all periods that were due within a day", async ([method, body]) => {
+  ] as const)("keeps all periods that were due within a day, if it is a %s", async ([method, body]) => {
     await api.ok(method, PATH, body);
     expect(await countAfterOutage()).toBe(SUBJECTS);
   });
