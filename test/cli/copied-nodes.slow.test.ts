@@ -32,7 +32,11 @@ describe("a copy of a data directory", { timeout: PATIENT_MS }, () => {
     expect(recovered.exitCode).toBe(0);
     const { url, peer } = cluster.node(follower);
     const listen = ["--listen", new URL(url).host, "--listen-peer", peer];
-    const secret = { ...env, RAFTALLY_SECRET: "any secret of this test" };
+    const secret = {
+      ...env,
+      RAFTALLY_SECRET: "any secret of this test",
+      RAFTALLY_ANONYMOUS_FROM: "loopback",
+    };
     await start(["serve", "--data", data, ...listen], { env: secret }).until(/ready/);
     expect((await run(["resume", "--yes", "--url", url, "--timeout", "60s"], { env: secret })).exitCode).toBe(
       0,

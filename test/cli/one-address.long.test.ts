@@ -63,9 +63,10 @@ describe("a cluster that is reachable through only one address", { timeout: 240_
   it("gets a doctor warning if it redirects writes to unreachable URLs", async () => {
     const [node] = await startHiddenNodes({ size: 3, advertised: "closed", writes: "redirect" });
     const { findings } = await doctor(node?.url ?? "");
-    expect(findings.map(({ code, about }) => `${code} ${about}`).toSorted()).toEqual(
-      IDS.map((id) => `unreachable-from-here ${id}`),
-    );
+    expect(findings.map(({ code, about }) => `${code} ${about}`).toSorted()).toEqual([
+      "open-access raftally-0",
+      ...IDS.map((id) => `unreachable-from-here ${id}`),
+    ]);
     expect(findings[0]?.what).toContain("curl -L cannot write from here");
   });
 
@@ -73,9 +74,9 @@ describe("a cluster that is reachable through only one address", { timeout: 240_
     const nodes = await startHiddenNodes({ size: 3, advertised: "rotated", writes: "redirect" });
     const url = nodes[0]?.url ?? "";
     const { findings } = await doctor(url);
-    const reports = findings.map(
-      ({ code, about, what }) => `${code} ${about} ${/the URL reaches ([\w-]+)/.exec(what)?.[1]}`,
-    );
+    const reports = findings
+      .filter(({ code }) => code !== "open-access")
+      .map(({ code, about, what }) => `${code} ${about} ${/the URL reaches ([\w-]+)/.exec(what)?.[1]}`);
     expect(reports.toSorted()).toEqual(
       IDS.map((id, index) => `url-leads-elsewhere ${id} ${IDS[(index + 1) % 3]}`),
     );

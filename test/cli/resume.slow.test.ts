@@ -53,7 +53,8 @@ async function startScene(): Promise<Scene> {
       old.child.kill("SIGTERM");
       await old.ended;
       const { out } = await raftally(["restore", path("backup"), ...flags("new"), ...more]);
-      await start(/Start it: {2}raftally (.*)\n/.exec(out)?.[1]?.split(" ") ?? []).until(/"event":"leader"/);
+      const printed = /Start it: {2}raftally (.*)\n/.exec(out)?.[1]?.split(" ") ?? [];
+      await start([...printed, "--anonymous-from", "loopback"]).until(/"event":"leader"/);
       return out;
     },
   };

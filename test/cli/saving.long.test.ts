@@ -58,7 +58,7 @@ async function serve(id: string, clusterId: string): Promise<Running> {
 
 /** Runs the start command that `restore` or `recover` has printed, and resumes. The node gets a secret for that. */
 async function startAndResume(printed: string): Promise<Running> {
-  const env = { RAFTALLY_SECRET: SECRET };
+  const env = { RAFTALLY_SECRET: SECRET, RAFTALLY_ANONYMOUS_FROM: "loopback" };
   const node = start((/Start it: {2}raftally (.*)\n/.exec(printed)?.[1] ?? "").split(" "), { env });
   await node.until(/"msg":"ready"/);
   const { out } = await raftally(["resume", "--yes", "--json", "--url", url(), "--timeout", "60s"], env);

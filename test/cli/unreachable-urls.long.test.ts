@@ -25,7 +25,7 @@ async function startCluster(): Promise<string> {
   for (const { id, listen, peer } of nodes) {
     const own = ["--id", id, "--data", join(directory, id), "--listen", listen, "--listen-peer", peer];
     const shared = ["--cluster-id", "c", "--members", members, "--listen-redis", "off", "--secret", SECRET];
-    const { child, ended } = startProgram(["serve", ...own, ...shared]);
+    const { child, ended } = startProgram(["serve", ...own, ...shared, "--anonymous-from", "loopback"]);
     onTestFinished(async () => {
       child.kill("SIGKILL");
       await ended;

@@ -32,7 +32,7 @@ it("shows a joining node as a learner, as a voter after its promotion, and drops
   const where = ["--listen", `127.0.0.1:${port}`, "--listen-peer", `127.0.0.1:${port + 100}`];
   const n9 = start(
     ["serve", "--id", "n9", "--data", directory, "--join", peer, "--join-as", "wait", ...where],
-    { env: { RAFTALLY_SECRET: secret } },
+    { env: { RAFTALLY_SECRET: secret, RAFTALLY_ANONYMOUS_FROM: "loopback" } },
   );
   await n9.until(/raftally member add/);
   // Whoever only waits to be added is nobody's business yet.

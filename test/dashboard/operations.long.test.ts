@@ -171,7 +171,12 @@ it("works over https with 100,000 counters, and with open access requires sign-i
   } = await stage.open(`${url.replace("http", "https")}/operations`);
   await page.locator("#backups-card", { hasText: /None recorded.*Not scheduled/ }).waitFor();
   await page.locator("#doctor-card", { hasText: "Asked 3 nodes" }).waitFor();
-  expect(await findingCodes(page)).toEqual(["certificate-ends", "certificate-ends", "certificate-ends"]);
+  expect(await findingCodes(page)).toEqual([
+    "certificate-ends",
+    "certificate-ends",
+    "certificate-ends",
+    "open-access",
+  ]);
   const finding = page.locator(".ops-findings li", { hasText: "certificate-ends" }).first();
   expect(await finding.textContent()).toMatch(/What to do: \w+/);
   const [manual] = await Promise.all([browser.waitForEvent("page"), finding.getByRole("link").click()]);

@@ -18,7 +18,12 @@ from raftally._client import IN_FLIGHT_MAX
 from raftally.testing import Node
 
 Cluster = dict[str, "subprocess.Popen[bytes]"]
-ENVIRONMENT = {**os.environ, "RAFTALLY_SECRET": "the secret of this test", "RAFTALLY_LISTEN_REDIS": "off"}
+ENVIRONMENT = {
+    **os.environ,
+    "RAFTALLY_SECRET": "the secret of this test",
+    "RAFTALLY_ANONYMOUS_FROM": "loopback",
+    "RAFTALLY_LISTEN_REDIS": "off",
+}
 CALLERS, CALLS = 3, 10
 
 

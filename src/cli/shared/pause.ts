@@ -6,7 +6,7 @@ import { printable } from "./output.ts";
 import type { Terminal } from "./terminal.ts";
 
 export const PAUSE_ADVICE =
-  "raftally resume --secret-file FILE; until then every command needs the cluster secret, so restart a node that has none with any secret";
+  "raftally resume --secret-file FILE; until then every command needs the cluster secret, so restart a node that has none with any secret and --anonymous-from loopback";
 
 /** Longer than the default --timeout, after which a command reports the pause as its error. */
 const SILENT_MS_MAX = 6_000;

@@ -40,8 +40,6 @@ describe("a stranger", () => {
     ["GET", "/v1/watch"],
     ["GET", "/v1/cluster"],
     ["GET", "/v1/control"],
-    ["GET", "/v1/backup"],
-    ["GET", "/v1/backup/log"],
     ["GET", "/metrics"],
   ] as const)("without a token is refused for %s %s, and gets the remedies", async ([method, path]) => {
     const { service, send } = await serve();
@@ -49,6 +47,14 @@ describe("a stranger", () => {
     await expectRefusal(await send(method, path, PROXIED), "TOKEN_REQUIRED", adviseStranger("loopback"));
     expect(service.index).toBe(index);
   });
+
+  it.for(["/v1/backup", "/v1/backup/log"])(
+    "without a token is refused for GET %s, and is told to use the operator token",
+    async (path) => {
+      const { send } = await serve();
+      await expectRefusal(await send("GET", path, PROXIED), "TOKEN_REQUIRED", /token operator/);
+    },
+  );
 
   it("passes the probes, but cannot ask about another node", async () => {
     const { send } = await serve();

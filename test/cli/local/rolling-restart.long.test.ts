@@ -186,7 +186,7 @@ describe("a rolling restart", () => {
         "voter",
         ...listens,
       ],
-      { env: { RAFTALLY_SECRET: secret } },
+      { env: { RAFTALLY_SECRET: secret, RAFTALLY_ANONYMOUS_FROM: "loopback" } },
     );
     const voters = async (): Promise<string> =>
       (await run(["member", "list", "--url", cluster.urls.join(",")])).out;

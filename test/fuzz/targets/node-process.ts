@@ -32,6 +32,7 @@ export class NodeProcess {
       env: {
         PATH: process.env["PATH"],
         RAFTALLY_SECRET: NODE_SECRET,
+        RAFTALLY_ANONYMOUS_FROM: "loopback",
         NODE_COMPILE_CACHE: process.env["NODE_COMPILE_CACHE"],
       },
       stdio: ["ignore", "pipe", "pipe"],

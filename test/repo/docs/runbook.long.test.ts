@@ -8,6 +8,7 @@ import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { RaftallyClient } from "../../../src/client/index.ts";
+import { operatorToken } from "../../../src/node/access/index.ts";
 import { requires } from "../../support/capability.ts";
 import { until } from "../../support/until.ts";
 import { type Block, blocksOf, dedented, documents, exchangesOf } from "./blocks.ts";
@@ -86,7 +87,8 @@ const operator = (command: string): Promise<Printed> => machines.shell(command);
 
 function client(): RaftallyClient {
   const hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
-  return new RaftallyClient({ urls: hosts.map((host) => machines.here(`http://${host}:4000`, "desk")) });
+  const urls = hosts.map((host) => machines.here(`http://${host}:4000`, "desk"));
+  return new RaftallyClient({ urls, token: operatorToken(machines.secret) });
 }
 
 async function listed(pattern: RegExp): Promise<void> {
@@ -95,8 +97,12 @@ async function listed(pattern: RegExp): Promise<void> {
 
 /** Checks that a new cluster has all counters, and serves a client only after the page's command. */
 async function resume(url: string): Promise<void> {
+  const reader = await operator(
+    `raftally token create reader-${new URL(url).hostname} --may read --url ${url}`,
+  );
+  const headers = { Authorization: `Bearer ${reader.out.trim()}` };
   const read = async (): Promise<unknown> =>
-    (await fetch(machines.here(`${url}/v1/counters/visits`, "desk"))).json();
+    (await fetch(machines.here(`${url}/v1/counters/visits`, "desk"), { headers })).json();
   expect((await operator(`raftally sum --url ${url} ''`)).out.trim()).toBe("40000");
   expect(await read()).toMatchObject({ code: "NO_LEADER", paused: true });
   const { exitCode, all } = await operator(`${block("raftally resume --yes")} --url ${url}`);

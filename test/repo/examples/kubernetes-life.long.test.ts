@@ -12,6 +12,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { type Ended, freePortRange, freePorts, type Running } from "../../../chaos/index.ts";
 import { RaftallyClient } from "../../../src/client/index.ts";
+import { operatorToken } from "../../../src/node/access/index.ts";
 import { run, start } from "../../cli/processes.ts";
 import { Authority } from "../../support/certificates.ts";
 import { until } from "../../support/until.ts";
@@ -146,7 +147,7 @@ it(
   async () => {
     for (const ordinal of [0, 1, 2]) startPod(ordinal);
     await ready(0, 1, 2);
-    const client = new RaftallyClient({ urls: ordinals.map(url) });
+    const client = new RaftallyClient({ urls: ordinals.map(url), token: operatorToken(SECRET) });
     expect((await client.increment("visits")).value).toBe(1n);
 
     const token = (await execComment("raftally.yaml")).trim();
@@ -188,7 +189,9 @@ it(
     expect(await voters()).toEqual(["raftally-0", "raftally-1b", "raftally-2"]);
 
     for (const ordinal of [0, 1, 2]) {
-      const reading = await new RaftallyClient({ urls: [url(ordinal)] }).get("visits");
+      const reading = await new RaftallyClient({ urls: [url(ordinal)], token: operatorToken(SECRET) }).get(
+        "visits",
+      );
       expect(reading?.value).toBe(2n);
     }
   },
@@ -200,7 +203,13 @@ it(
   async () => {
     for (const ordinal of [0, 1, 2]) startPod(ordinal);
     await ready(0, 1, 2);
-    expect((await new RaftallyClient({ urls: ordinals.map(url) }).increment("visits")).value).toBe(1n);
+    expect(
+      (
+        await new RaftallyClient({ urls: ordinals.map(url), token: operatorToken(SECRET) }).increment(
+          "visits",
+        )
+      ).value,
+    ).toBe(1n);
     for (const ordinal of [2, 1, 0]) await stopPod(ordinal);
     for (const ordinal of [1, 2]) rmSync(join(volumes, String(ordinal)), { recursive: true });
 
@@ -218,7 +227,9 @@ it(
     await until(async () => (await voters()).length === 3, "all have votes");
     expect(await readThroughService()).toBe(503);
     await execComment("repair.yaml");
-    expect((await new RaftallyClient({ urls: [url(2)] }).get("visits"))?.value).toBe(1n);
+    expect(
+      (await new RaftallyClient({ urls: [url(2)], token: operatorToken(SECRET) }).get("visits"))?.value,
+    ).toBe(1n);
   },
   PATIENT_MS,
 );

@@ -126,19 +126,21 @@ it("after a node is killed, a new machine with the manual's settings takes its p
 }, async () => {
   const page = "docs/operations/members.md";
   const [, failed] = await installCluster();
-  expect((await run(["incr", "visits", "--url", url(1)])).out).toBe("1\n");
+  const asOperator = { env: readSettings(1) };
+  expect((await run(["incr", "visits", "--url", url(1)])).error).toContain("TOKEN_REQUIRED");
+  expect((await run(["incr", "visits", "--url", url(1)], asOperator)).out).toBe("1\n");
   failed?.child.kill("SIGKILL");
   await failed?.ended;
 
   const changes = blocksOf(page).find(({ language }) => language === "ini")?.text;
   await install(REPLACEMENT, page, `${SETTINGS.replace(/^RAFTALLY_MEMBERS=.*$/m, "")}${changes}`);
-  const replaced = await run(["member", "replace", "n2", "n6", "--url", url(1)], { env: readSettings(1) });
+  const replaced = await run(["member", "replace", "n2", "n6", "--url", url(1)], asOperator);
   expect(replaced, replaced.error).toMatchObject({ exitCode: 0 });
 
-  const { out } = await run(["member", "list", "--url", url(1)]);
+  const { out } = await run(["member", "list", "--url", url(1)], asOperator);
   expect(out.match(/^n\d(?= +voter.* yes )/gm)).toEqual(["n1", "n3", "n6"]);
   expect(out).not.toContain("n2");
-  expect((await run(["get", "visits", "--url", url(REPLACEMENT)])).out).toBe("1\n");
+  expect((await run(["get", "visits", "--url", url(REPLACEMENT)], asOperator)).out).toBe("1\n");
 });
 
 it("a cluster installed as in the manual gets TLS, API tokens and scheduled backups without a node restart", {
