@@ -44,12 +44,6 @@ describe("an acknowledged raise of expires", () => {
     expect(await countAfterOutage()).toBe(SUBJECTS);
   });
 
-  it("finds the periods whose timers are only on the disk", async () => {
-    api.service.forgetChanges();
-    await api.ok("PATCH", PATH, RAISE);
-    expect(await countAfterOutage()).toBe(SUBJECTS);
-  });
-
   it("needs no write permission", async () => {
     const [token] = await api.tokens({ policies: ["tokens:"] });
     const forward = vi.spyOn(api.service, "forward");

@@ -280,6 +280,13 @@ export class StateMachineCluster {
     return applyPayload(this.#state, decodePayload(entry), this.limits);
   }
 
+  /** The number of the policy's periods that a raise of `expires` must extend before it is acknowledged, in the first read. */
+  countExpiring(policy: string): number {
+    const answer = this.#read({ kind: "expiringPeriods", policy });
+    assert(answer.kind === "expiringPeriods");
+    return answer.periods.length;
+  }
+
   #read(query: Query): QueryAnswer {
     if (query.kind === "inventory") {
       this.flush();

@@ -66,6 +66,26 @@ describe("a raise of expires", () => {
     expect(keptDays(account, MANY)).toEqual(expected);
   });
 
+  it.for([
+    ["in memory", false],
+    ["on the disk", true],
+  ] as const)(
+    "lists the periods that are due within a day and await its sweep, with their timers %s",
+    ([, flushes]) => {
+      const account = open(MANY);
+      if (flushes) account.flush();
+      setDays(account, 400);
+      expect(account.countExpiring("p")).toBe(0);
+      account.on("03-12");
+      if (flushes) account.flush();
+      const waiting = Array.from({ length: MANY }, (_, at) => account.counter(`p:s${at}:2030-01`)).filter(
+        (counter) => counter?.expiresAt === parseTime("02-01") + 40 * DAY_MS,
+      );
+      expect(waiting).not.toEqual([]);
+      expect(account.countExpiring("p")).toBe(waiting.length);
+    },
+  );
+
   it("finishes for a deleted policy, whose counters stay", () => {
     const account = open(MANY);
     setDays(account, 400);
