@@ -31,6 +31,9 @@ const OPERATIONS: Readonly<Record<string, readonly string[]>> = {
   readSubjectLimits: [],
   eraseSubject: [],
   applyPolicyExpiry: ["cursor"],
+  rebillPolicy: ["cursor"],
+  rebillSubject: [],
+  readWriteOff: ["cursor"],
   patchOverride: [],
   resetSubject: [],
   listBlocked: [],
@@ -77,6 +80,8 @@ const INCOMPLETE = {
 const ADDED_FIELDS: Readonly<Record<string, Field>> = {
   Erasure: INCOMPLETE,
   AppliedExpiry: INCOMPLETE,
+  RebilledRow: INCOMPLETE,
+  RebilledPage: INCOMPLETE,
   UsageResult: {
     name: "retried",
     type: "NotRequired[bool]",

@@ -16,6 +16,7 @@ export const CHANGE_KINDS = [
   "webhook",
   "databases",
   "resume",
+  "rebill",
 ] as const;
 
 export type ChangeKind = (typeof CHANGE_KINDS)[number];

@@ -18,6 +18,8 @@ interface Values extends Settings {
   readonly grantedAt?: string;
   readonly expiresAt?: string;
   readonly blockedUntil?: string;
+  readonly granted?: bigint;
+  readonly overage?: bigint;
   readonly forced?: boolean;
   readonly updated?: number;
   readonly removed?: number;
@@ -64,6 +66,7 @@ const PREDICATES: Readonly<Record<ChangeKind, (change: Change) => string>> = {
   erasure: describeErasure,
   appliedExpiry: ({ policy, after: { updated = 0, removed = 0 } = {} }) =>
     `gave ${countOf(updated, "period")} the expiry of the policy ${policy}, and removed ${countOf(removed, "period")}`,
+  rebill: describeRebill,
   token: describeToken,
   access: describeAccess,
   webhook: describeWebhook,
@@ -236,6 +239,13 @@ function describeReset({ whom, policy, before = {}, after = {}, format }: Change
     `reset ${whom}'s usage of ${policy} from ${format(before.used ?? 0n)} to ${format(after.used ?? 0n)}`,
     before.blockedUntil !== undefined && "lifted the block",
   ]);
+}
+
+function describeRebill({ whom, policy, name, before = {}, after = {}, format }: Change): string {
+  const edits = (["granted", "overage"] as const)
+    .filter((part) => before[part] !== after[part])
+    .map((part) => `${part} from ${format(before[part] ?? 0n)} to ${format(after[part] ?? 0n)}`);
+  return `billed ${whom}'s period ${name} of ${policy} again (${edits.join(", ") || "from other grants"})`;
 }
 
 /** A record that still names its subject belongs to an erasure that has not finished. */

@@ -129,6 +129,22 @@ it(
       ["plan", "assign", "ada", "--none", "--as-of", asOf.toISOString()],
     ])
       expect((await raftally([...args, "--url", node.url])).error).toContain("#undo-a-mistaken-plan");
+    await page.goBack();
+    await page
+      .getByRole("table", { name: "Periods of images" })
+      .getByRole("button", { name: "Rebill…" })
+      .click();
+    const dialog = page.getByRole("dialog");
+    await dialog.getByText("own plan or override changed").waitFor();
+    await dialog.getByRole("checkbox").check();
+    await expectRows(page, "The period before and after", [
+      ["Now", "900", "0", "0"],
+      ["Afterwards", "100", "800", "0"],
+    ]);
+    expect(await violations(page)).toEqual([]);
+    await dialog.getByRole("button", { name: "Rebill", exact: true }).click();
+    await caution.waitFor({ state: "detached" });
+    expect(await client.grants.list("images", "ada")).toMatchObject([{ remaining: 200n }]);
   },
 );
 
@@ -143,7 +159,7 @@ it(
     for (const cost of [90, 20]) await client.limit({ policy: "images", subject: "ada", cost });
     const { page } = await stage.open(`${node.url}/subjects?name=ada`);
     await expectRows(page, "Refusals", [[ANY, "images", expect.stringMatching(/20.* 10 of credit/), "1"]]);
-    await expectRows(page, "Periods of images", [["2030-03", "running", "90", "90", "0", ANY]]);
+    await expectRows(page, "Periods of images", [["2030-03", "running", "90", "90", "0", ANY, "Rebill…"]]);
     const card = page.locator(".limits-subject", { hasText: "images" });
     expect(await card.innerText()).not.toMatch(/resets|month/);
     await client.policies.update("images", { maxOverage: 5 });

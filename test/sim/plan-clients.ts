@@ -6,6 +6,7 @@ import { JOB_POLICIES, JobDrawer } from "../state-machine/generators/job-command
 import { PlanDrawer } from "../state-machine/generators/plan-commands.ts";
 import { RebillDrawer } from "../state-machine/generators/rebill-commands.ts";
 import { SafeDefaultDrawer, withFlags } from "../state-machine/generators/safe-default-commands.ts";
+import { SlipDrawer } from "../state-machine/generators/slip-commands.ts";
 import { WebhookDrawer } from "../state-machine/generators/webhook-commands.ts";
 import type { EventQueue } from "./event-queue.ts";
 import type { LimitClients } from "./limit-clients.ts";
@@ -28,6 +29,7 @@ export class PlanClients {
   readonly #rebills: RebillDrawer | undefined;
   readonly #safeDefaults: SafeDefaultDrawer | undefined;
   readonly #webhooks: WebhookDrawer | undefined;
+  readonly #slips: SlipDrawer | undefined;
   readonly #jobs: JobDrawer | undefined;
   /** The policies and plans that no response has confirmed yet. */
   readonly #missing: Set<Operation>;
@@ -42,6 +44,7 @@ export class PlanClients {
     this.#rebills = options.profile.rebills ? new RebillDrawer(options.prng) : undefined;
     this.#safeDefaults = options.profile.safeDefaults ? new SafeDefaultDrawer(options.prng) : undefined;
     this.#webhooks = options.profile.lateWebhooks ? new WebhookDrawer(options.prng) : undefined;
+    this.#slips = options.profile.slips ? new SlipDrawer(options.prng) : undefined;
     this.#jobs = options.profile.jobs ? new JobDrawer(options.prng) : undefined;
     this.#missing = new Set([...this.#drawer.setup(), ...(this.#jobs ? JOB_POLICIES : [])]);
   }
@@ -67,6 +70,7 @@ export class PlanClients {
       for (const one of this.#safeDefaults.draw(this.#time, true)) this.#send(one);
     if (this.#webhooks !== undefined && this.#missing.size === 0 && prng.chance(0.3))
       for (const one of this.#webhooks.draw(this.#time)) this.#send(one);
+    if (this.#missing.size === 0) for (const one of this.#slips?.draw(this.#time) ?? []) this.#send(one);
     if (this.#jobs !== undefined && this.#missing.size === 0) this.#send(this.#jobs.draw(true));
   }
 
@@ -77,6 +81,7 @@ export class PlanClients {
       this.#missing.delete(operation);
       this.#drawer.credits.observe(operation, outcome);
       this.#safeDefaults?.observe(outcome);
+      this.#slips?.observe(outcome);
       this.#jobs?.observe(outcome);
       this.#time = outcome.time ?? this.#time;
     };

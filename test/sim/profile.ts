@@ -129,6 +129,8 @@ export interface Profile {
   readonly lateWebhooks: boolean;
   /** Whether the changes of billers have authors. */
   readonly authors: boolean;
+  /** With `billers`, clients edit `max`, bill periods again, and increment their counters directly. */
+  readonly slips: boolean;
   /** With `billers`, clients retry jobs, check seats, and set stock that has holds. */
   readonly jobs: boolean;
   /** With `billers`, the webhook is added this late, and posts its backlog concurrently to a receiver that seldom fails. */
@@ -231,6 +233,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     safeDefaults: false,
     lateWebhooks: false,
     authors: false,
+    slips: false,
     jobs: false,
     webhookAfterMs: 0,
     erasures: false,
@@ -399,6 +402,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
     safeDefaults: seed > HUNTING_SEEDS,
     lateWebhooks: seed > HUNTING_SEEDS && seed % 2 === 0,
     authors: seed > HUNTING_SEEDS,
+    slips: seed > HUNTING_SEEDS && seed % 3 === 0,
     jobs: seed > HUNTING_SEEDS,
   };
 }

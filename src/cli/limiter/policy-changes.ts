@@ -27,6 +27,8 @@ export interface Diff {
   readonly before: (Settings & Partial<Pick<Policy, "overrides">>) | undefined;
   readonly after: (Settings & Partial<PolicyChange>) | undefined;
   readonly startsPeriod?: boolean;
+  /** Are printed after those of `after`. */
+  readonly warnings?: PolicyChange["warnings"];
 }
 
 /** The result is not escaped for a terminal. */
@@ -42,7 +44,8 @@ export function formatSettings(settings: Settings | Override): string {
 
 export function printChange(terminal: Terminal, change: Diff, json: boolean): void {
   const { plan, policy, subject, before, after, startsPeriod } = change;
-  const warnings = after?.warnings?.map((warning) => ({ ...warning }));
+  const all = [...(after?.warnings ?? []), ...(change.warnings ?? [])];
+  const warnings = all.length > 0 ? all.map((warning) => ({ ...warning })) : undefined;
   const [old, wanted] = [before, after].map((settings) => settings && settingsJson(settings));
   const fields = FIELDS.filter((name) => String(before?.[name]) !== String(after?.[name]));
   const isSame = (before === undefined) === (after === undefined) && fields.length === 0 && !startsPeriod;

@@ -154,7 +154,9 @@ function explainByType(command: string, operation: string, error: RaftallyError)
       error.code === "POLICY_CONFLICT" && /^(incr|set|expire|delete|confirm|allocate)$/.test(command);
     const usual =
       error.state === "recorded" ? "raftally events KEY shows what is recorded" : ADVICE[error.code];
-    const advice = isPeriod ? "raftally policy reset, or raftally erase" : usual;
+    const advice = isPeriod
+      ? "a refund (a negative event in POST /v1/usage), raftally policy reset, or raftally erase"
+      : usual;
     return {
       what: `The cluster refused to ${operation}; nothing has changed (${error.code}).`,
       why: error.message,

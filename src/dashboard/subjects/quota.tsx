@@ -16,6 +16,7 @@ import { keyPrefix } from "../limits/subject.tsx";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 import { Breakdown } from "./breakdown.tsx";
 import { VoidDialog, type VoidProps } from "./grant-dialogs.tsx";
+import { RebillDialog } from "./rebill-dialog.tsx";
 import { readStatementLines } from "./statement-csv.ts";
 
 /** The numbers of past periods that the card offers. The largest fits one page. */
@@ -38,6 +39,8 @@ export function QuotaCard({
   const { policy, subject } = limit;
   const permissions = usePermissions();
   const mayRead = permissions?.may("read", keyPrefix(limit));
+  const mayChange = permissions?.may("customers", keyPrefix(limit));
+  const [rebilling, setRebilling] = useState<UsageRow>();
   const [voiding, setVoiding] = useState<string>();
   const [grants, refresh] = useLimits(
     policy,
@@ -57,7 +60,7 @@ export function QuotaCard({
   return (
     <Card name={`quota-${policy}`} title={`Usage of ${policy}`}>
       {mayRead ? (
-        <Periods limit={limit} revision={revision} />
+        <Periods limit={limit} revision={revision} onRebill={mayChange ? setRebilling : undefined} />
       ) : (
         <p class="faint">You need the read permission to see periods.</p>
       )}
@@ -74,17 +77,23 @@ export function QuotaCard({
           Left: ({ remaining }) => formatInteger(remaining),
           Granted: ({ grantedAt }) => formatTimestamp(grantedAt),
           Expires: ({ expiresAt }) => (expiresAt ? formatTimestamp(expiresAt) : "never"),
-          ...(permissions?.may("customers", keyPrefix(limit)) && { Action: voidButton }),
+          ...(mayChange && { Action: voidButton }),
         }}
       />
       {shown && (
         <VoidDialog limit={limit} grant={shown} {...callbacks} onClose={() => setVoiding(undefined)} />
       )}
+      {rebilling && (
+        <RebillDialog limit={limit} row={rebilling} {...callbacks} onClose={() => setRebilling(undefined)} />
+      )}
     </Card>
   );
 }
 
-function Periods({ limit: current, revision }: QuotaProps): VNode {
+/** `onRebill` is absent if the user may not change the subject. */
+type PeriodsProps = QuotaProps & { readonly onRebill: ((row: UsageRow) => void) | undefined };
+
+function Periods({ limit: current, revision, onRebill }: PeriodsProps): VNode {
   const { policy, subject, per, resetAt = Date.now() } = current;
   const { writer } = useServices();
   const [[range = 0, ...longer], setRanges] = useState(RANGES);
@@ -139,6 +148,9 @@ function Periods({ limit: current, revision }: QuotaProps): VNode {
               readLines={(signal) => readStatementLines(writer.client(), key, signal)}
             />
           ),
+          ...(onRebill && {
+            Action: (row: UsageRow) => !row.closed && <RebillButton onClick={() => onRebill(row)} />,
+          }),
         }}
       />
       <p class="one-facts">
@@ -156,13 +168,21 @@ function Periods({ limit: current, revision }: QuotaProps): VNode {
   );
 }
 
+function RebillButton({ onClick }: { readonly onClick: () => void }): VNode {
+  return (
+    <button class="button small" type="button" aria-haspopup="dialog" onClick={onClick}>
+      Rebill…
+    </button>
+  );
+}
+
 function AboveLimit({ row: { key, aboveLimit } }: { readonly row: UsageRow }): VNode | null {
   if (aboveLimit === undefined) return null;
   return (
     <p class="change-caution">
-      After a dated change of plan, the included usage of <bdi>{visible(key)}</bdi> is{" "}
+      After a change of limit or of plan, the included usage of <bdi>{visible(key)}</bdi> is{" "}
       {formatInteger(aboveLimit)} above its limit. If the higher limit was a mistake,{" "}
-      <a href="./docs/how-to/support#undo-a-mistaken-plan">bill that usage again</a>.
+      <a href="./docs/how-to/support#undo-a-mistaken-plan">rebill the period</a>.
     </p>
   );
 }

@@ -26,6 +26,9 @@ const values = z.object({
   forced: z.boolean().describe("Of an erasure").optional(),
   updated: whole.describe("The number of periods that have got the policy's expiry").optional(),
   removed: whole.describe("The number of periods that the policy's expiry has removed").optional(),
+  included: bigInteger.describe("Of a rebilled period, like `granted` and `overage`").optional(),
+  granted: bigInteger.optional(),
+  overage: bigInteger.optional(),
   may: permissions.optional(),
   tenant: z.string().describe("Of a token").optional(),
   rateLimit: rateLimit.optional(),
@@ -53,7 +56,7 @@ const change = z.object({
     .describe("Absent from a finished erasure, and from changes of no single subject")
     .optional(),
   shortened: periodOwner.shortened,
-  name: z.string().describe("Of a plan, a token or a webhook").optional(),
+  name: z.string().describe("Of a plan, a token, a webhook or a rebilled period").optional(),
   before: values.nullable(),
   after: values.nullable(),
   asOf: z.iso.datetime().describe("The time from which a dated assignment applies").optional(),

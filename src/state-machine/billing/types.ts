@@ -21,6 +21,8 @@ export interface StoredPeriod extends PeriodBounds {
   readonly expiresAt: number | undefined;
   /** Whether the counter existed before the row. Only such periods can overlap. */
   readonly isInferred: boolean;
+  /** See estimated-periods.ts. Such a period is inferred, and has a ledger. */
+  readonly isEstimated: boolean;
   readonly hadCounter: boolean;
   readonly hasReferrals: boolean;
   readonly hasExpired: boolean;

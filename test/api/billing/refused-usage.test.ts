@@ -172,12 +172,14 @@ describe("an event in the future", () => {
 
 describe("a subject that no URL can name", () => {
   it.each(["", ".", ".."])(
-    "gets no new event if it is %j, but checks, settlements and duplicates",
+    "gets no new event if it is %j, but settlements of earlier checks, and duplicates",
     async (subject) => {
       const api = await start();
       expect(await api.tryRecord("e", 5, { subject })).toMatchObject(CONFLICT);
       expect(await api.counters()).toEqual({});
+      api.service.logVersion = 11;
       expect(await api.reserve("e", 9, { subject })).toMatchObject({ allowed: true });
+      api.service.logVersion = 12;
       expect(await api.record("e", 5, { subject })).toMatchObject(COUNTED);
       expect(await api.record("e", 5, { subject })).toMatchObject({ status: "duplicate" });
       expect(await api.record("e", 5, { subject: `${subject}...` })).toMatchObject(COUNTED);

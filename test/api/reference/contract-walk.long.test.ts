@@ -57,6 +57,7 @@ describe.each(
       if (operation.id === "revokeToken") await setting(bench, "token:shop", SHOP);
       if (needsPolicies(operation)) await createPolicies(bench);
       if (operation.id === "voidGrant") await bench.service.write({ operation: GRANT });
+      if (operation.id === "rebillSubject") await makeTypo(bench);
       if (["readPlan", "assignPlan"].includes(operation.id)) await createPlan(bench);
       const promised = Object.keys(operation.responses).map(Number);
       const limited = /"(?:min|ifRevision)"/.test(JSON.stringify(example ?? ""));
@@ -105,9 +106,27 @@ async function createPolicies({ service }: Bench): Promise<void> {
     await service.write({ operation: { kind: "policy", name, settings, mayCreate: true } });
 }
 
-/** Two routes write only if they find something to change. */
-async function requestWithWork({ service }: Bench, operation: RouteOperation): Promise<Sent> {
+/** Gives acme usage that a mistaken `max` has included. */
+async function makeTypo({ service }: Bench): Promise<void> {
+  const key = `tokens:acme:${new Date(service.time).toISOString().slice(0, 7)}`;
+  await service.write({ operation: { kind: "add", key, by: 20_000n } });
+  for (const max of [50_000n, 10_000n]) {
+    service.time += 1;
+    const patch = { max, enforce: false };
+    await service.write({
+      operation: { kind: "policy", name: "tokens", settings: undefined, patch, mayCreate: false },
+    });
+  }
+}
+
+/** Some routes write only if they find something to change. */
+async function requestWithWork(bench: Bench, operation: RouteOperation): Promise<Sent> {
+  const { service } = bench;
   const sent = requestOf(operation);
+  if (operation.id.startsWith("rebill")) {
+    await makeTypo(bench);
+    return { ...sent, path: sent.path.replace("/api/", "/tokens/").replace("?dryRun=true", "") };
+  }
   if (operation.id === "eraseSubject") {
     await service.write({ operation: GRANT });
     return { ...sent, path: "/v1/subjects/acme?force=true" };
@@ -240,13 +259,16 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
       ? undefined
       : decides("POLICY_CHANGED")(bench, sent, operation),
   PLAN_NOT_FOUND: (_bench, sent, { id }) =>
-    id === "findSubjects" ? { ...sent, path: "/v1/subjects?plan=none" } : sent,
+    id === "findSubjects" || id === "rebillPolicy"
+      ? { ...sent, path: `${sent.path.split("?")[0]}?plan=none` }
+      : sent,
   PLAN_CONFLICT: decides("PLAN_CONFLICT"),
   POLICY_CONFLICT: (bench, sent, operation) => {
-    if (operation.id !== "applyPolicyExpiry") return decides("POLICY_CONFLICT")(bench, sent, operation);
+    if (!/^(?:applyPolicyExpiry|rebill|readWriteOff)/.test(operation.id))
+      return decides("POLICY_CONFLICT")(bench, sent, operation);
     const settings = { max: 5n, algorithm: "fixed", windowMs: 60_000, enforce: true } as const;
     void bench.service.write({ operation: { kind: "policy", name: "login", settings, mayCreate: true } });
-    return { ...sent, path: "/v1/policies/login/apply-expiry" };
+    return { ...sent, path: sent.path.replace(/api|tokens/, "login") };
   },
   SUBJECT_ACTIVE: (_bench, sent) => ({ ...sent, path: "/v1/subjects/acme" }),
   QUERY_TOO_LARGE: ({ service }, sent, { id }) => {
@@ -309,8 +331,10 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
       : sent;
   },
   ROUTE_NOT_FOUND: (_bench, sent) => ({ ...sent, path: `${sent.path}-missing` }),
-  COUNTER_NOT_FOUND: (bench, sent, operation) =>
-    sent.method === "GET" ? sent : decides("COUNTER_NOT_FOUND")(bench, sent, operation),
+  COUNTER_NOT_FOUND: (bench, sent, operation) => {
+    if (operation.id === "rebillSubject") return { ...sent, path: sent.path.replace("acme", "nobody") };
+    return sent.method === "GET" ? sent : decides("COUNTER_NOT_FOUND")(bench, sent, operation);
+  },
   WRONG_TYPE: (bench, sent, operation) => {
     const read = bench.service.read.bind(bench.service);
     const smallRow = { key: "k", value: 0n, revision: 1, small: "stext" } as const;

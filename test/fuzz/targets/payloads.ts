@@ -45,6 +45,7 @@ const OPERATIONS: readonly Operation[] = [
   putGrant("p", "s", "g"),
   eraseStep("s", "p"),
   { kind: "applyExpiry", policy: "p", periods: [] },
+  { kind: "rebill", policy: "p", periods: [{ subject: "s", name: "2026-01" }], isForced: true },
 ];
 
 export const payloads: Target = {

@@ -17,7 +17,7 @@ import {
   type Payload,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { changesQuotaHold } from "../../state-machine/generators/credit-commands.ts";
+import { changesQuota } from "../../state-machine/generators/credit-commands.ts";
 import { isJobChange } from "../../state-machine/generators/job-commands.ts";
 import type { ExpiryTrace, Release, TracedPayload } from "../../state-machine/model/expiry-trace.ts";
 import {
@@ -137,7 +137,7 @@ export class LimitsHold {
   ): void {
     const executions = all.filter(
       ({ command: { operation } }) =>
-        isLimiterOperation(operation) || changesQuotaHold(operation) || isJobChange(operation),
+        isLimiterOperation(operation) || changesQuota(operation) || isJobChange(operation),
     );
     if (executions.some(({ outcome }) => outcome.replayed && "encoded" in outcome))
       this.#options.count("changes of rules replayed");
@@ -247,6 +247,7 @@ export class LimitsHold {
         ({ command: { operation } }) =>
           ({ kind: "command", command: { operation: translate(operation) } }) as const,
       );
+      for (const { command, outcome } of performed) model.limiter.observe(command.operation, outcome);
       saw?.(`entries of payload format ${format}`);
       const expected = model.applyPayload({ format, elapsed: 0, time: time ?? 0, resetTo, items, trace });
       revisions.set(revision, model.revision);

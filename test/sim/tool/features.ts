@@ -76,6 +76,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   safeDefaults: { safeDefaults: false },
   lateWebhooks: { lateWebhooks: false },
   authors: { authors: false },
+  slips: { slips: false },
   jobs: { jobs: false },
   webhookAfterMs: "size",
   erasures: { erasures: false },

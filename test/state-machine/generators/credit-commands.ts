@@ -5,10 +5,10 @@ import { changesOf, type Operation, type Outcome } from "../../../src/state-mach
 import { add, batch } from "./commands.ts";
 import { putOverride, putPolicy } from "./limiter-commands.ts";
 
-const QUOTA_KEY = /^(?:tokens|brief):x?:/;
+const QUOTA_KEY = /^(?:tokens|brief):[xy]?:/;
 
-export function changesQuotaHold(operation: Operation): boolean {
-  return changesOf(operation).some((change) => "id" in change && QUOTA_KEY.test(change.key));
+export function changesQuota(operation: Operation): boolean {
+  return changesOf(operation).some((change) => QUOTA_KEY.test(change.key));
 }
 
 export class CreditDrawer {

@@ -39,6 +39,8 @@ import {
 /** The counters of `brief` expire. `prepaid` always has a limit of 0, and gets only plain checks. */
 export const QUOTAS = ["brief", "prepaid", "tokens"] as const;
 export const SUBJECTS = ["x", ""] as const;
+/** Most usage of this subject comes from increments. */
+export const DIRECT_SUBJECT = "y";
 /** No limit of the policy `jobs` is higher, and all are enforced. */
 export const SLOTS_MAX = 3n;
 

@@ -68,6 +68,9 @@ function policyReads(table: WorkingSet, policy: Policy, keys: readonly string[])
     { kind: "periodCounters", prefix, after: undefined, low: "2", high: "3", limit: ALL },
     { kind: "storedPeriods", policy, counters: periods, needsNext: false },
     { kind: "periodLimits", policy, periods, groupBy: "label", ends: [0, Number.MAX_SAFE_INTEGER] },
+    ...[false, true].map((isForced) => ({ kind: "rebill", policy: policy.name, periods, isForced }) as const),
+    { kind: "writeOff", policy: policy.name, periods, edit: { max: 20n } },
+    { kind: "earlierMax", edits: [{ policy: policy.name, max: 4n }] },
     ...subjects.map((owner) => ({ kind: "grants", ...owner }) as const),
   ];
 }

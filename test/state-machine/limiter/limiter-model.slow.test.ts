@@ -15,9 +15,10 @@ import { SMALL, WIDE, withRetries } from "../generators/commands.ts";
 import { erasureHistory, LEAVER, STAYER } from "../generators/erasure-history.ts";
 import { jobHistory } from "../generators/job-commands.ts";
 import { addressHistory, limiterHistory } from "../generators/limiter-commands.ts";
-import { planHistory, SUBJECTS } from "../generators/plan-commands.ts";
+import { DIRECT_SUBJECT, planHistory, SUBJECTS } from "../generators/plan-commands.ts";
 import { rebillHistory } from "../generators/rebill-commands.ts";
 import { safeDefaultHistory } from "../generators/safe-default-commands.ts";
+import { slipHistory } from "../generators/slip-commands.ts";
 import { webhookHistory } from "../generators/webhook-commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { applyBoth } from "../model/apply-both.ts";
@@ -35,6 +36,7 @@ import {
   REBILL_CASES,
   RETRY_CASES,
   SAFE_DEFAULT_CASES,
+  SLIP_CASES,
   SUBSCRIPTION_CASES,
   WEBHOOK_CASES,
   WINDOW_CASES,
@@ -96,7 +98,7 @@ function expectAgreement(
   let table = new WorkingSet(disk, EMPTY_TOTALS, options);
   model.expiryOrder = (due, time) => storedOrder(table, limits.idsRemoved)(due, time);
   let flushes = flushForever(table, disk);
-  const audit = new PlanAudit([...SUBJECTS, LEAVER, STAYER]);
+  const audit = new PlanAudit([...SUBJECTS, DIRECT_SUBJECT, LEAVER, STAYER]);
   const drawn = makeHistory(seed, 50, upgradeAt);
   const history = upgradeAt === 0 ? withRetries(drawn) : drawn;
   // The empty entry removes the overrides of a policy that the last entry has deleted.
@@ -246,6 +248,16 @@ describe("the limiter", () => {
       expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, webhookHistory);
     expect(
       [...WEBHOOK_CASES, ...RARE_WEBHOOK_CASES, ...WINDOW_CASES].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("matches the reference model with edits of max, rebills and direct increments, before and after version 12", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(60, 300); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, slipHistory);
+    expect(
+      SLIP_CASES.filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });

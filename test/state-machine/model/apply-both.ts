@@ -26,5 +26,10 @@ export function applyBoth(
     () => checkingChanges(table, decoded, () => applyTraced(table, decoded, limits), model),
     model,
   );
+  for (const [at, item] of payload.items.entries()) {
+    const made = outcomes[at];
+    if (item.kind === "command" && made?.kind === "command")
+      model.limiter.observe(item.command.operation, made.outcome);
+  }
   return { outcomes, expected: expected ?? model.applyPayload({ ...payload, trace }) };
 }

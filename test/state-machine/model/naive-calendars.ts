@@ -1,9 +1,19 @@
 /** The calendars of a subject in the naive model. */
 
 import { defined } from "../../../src/base/index.ts";
-import { type CalendarPeriod, formatAnchor, periodAt } from "../../../src/node/service/calendar.ts";
+import {
+  type CalendarPeriod,
+  formatAnchor,
+  periodAt,
+  periodNamed,
+} from "../../../src/node/service/calendar.ts";
 import { findZone } from "../../../src/node/service/time-zones.ts";
-import { type Calendar, type PolicySettings, perOf } from "../../../src/state-machine/index.ts";
+import {
+  type Calendar,
+  type PeriodUnit,
+  type PolicySettings,
+  perOf,
+} from "../../../src/state-machine/index.ts";
 
 export interface CalendarChange extends Calendar {
   /** Undefined for a change of the policy. */
@@ -96,4 +106,9 @@ export function findCalendarPeriod(
   const { name, from, until } = findPeriod(era.per, time);
   const ends = eras.map(({ start }) => start).filter((start) => start > time && eraAt(start) !== era);
   return { name, from: Math.max(from, era.start), until: Math.min(until, ...ends), nominalUntil: until };
+}
+
+/** The period of this name in UTC, by the calendar of the front end. */
+export function findUtcPeriod(unit: PeriodUnit, name: string): CalendarPeriod | undefined {
+  return periodNamed(perOf(unit, "UTC", name.split("@")[1]), name);
 }

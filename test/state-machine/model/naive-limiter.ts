@@ -5,10 +5,15 @@
  * product. This file has the periods of payload format 4, and naive-periods.ts those of format 5.
  */
 
-import { INT64_MAX } from "../../../src/base/index.ts";
+import { defined, INT64_MAX } from "../../../src/base/index.ts";
 import type { CalendarPeriod } from "../../../src/node/service/calendar.ts";
-import type { HoldChange } from "../../../src/state-machine/apply/open-counters.ts";
+import type { DirectUsage } from "../../../src/state-machine/apply/open-counters.ts";
 import type { ApplyExpiry } from "../../../src/state-machine/billing/apply-expiry.ts";
+import {
+  decodeRebillResults,
+  type Rebill,
+  toRebillOutcome,
+} from "../../../src/state-machine/credits/rebill-operation.ts";
 import type { Erase } from "../../../src/state-machine/erasure/step.ts";
 import {
   type Assign,
@@ -18,6 +23,7 @@ import {
   EXPIRY_MS_MAX,
   type Expiry,
   FOREVER,
+  isRebilled,
   type Limit,
   LONGEST_PERIOD_MS,
   type Notice,
@@ -55,6 +61,7 @@ import {
   type Era,
   findCalendarPeriod,
   findPeriod,
+  findUtcPeriod,
   mayHaveHad,
   recordCalendar,
 } from "./naive-calendars.ts";
@@ -72,7 +79,7 @@ import {
   withLine,
   withoutId,
 } from "./naive-events.ts";
-import { type NaivePeriod, NaivePeriods, type PeriodCase } from "./naive-periods.ts";
+import { adoptedPeriod, type NaivePeriod, NaivePeriods, type PeriodCase } from "./naive-periods.ts";
 import { NaivePlans, type PlanCase } from "./naive-plans.ts";
 import { isConsistent, isResolved, MaxHistory, patched, WIDE_NETWORK } from "./naive-rules.ts";
 import { type Calls, costAfter, spreadCounts, withCall } from "./naive-sliding.ts";
@@ -130,13 +137,22 @@ type LimiterOperation =
   | PutPlan
   | Assign
   | PutGrant
+  | Rebill
   | Erase
   | ApplyExpiry;
 
 export function isLimiterOperation(operation: Operation): operation is LimiterOperation {
-  return ["limit", "policy", "override", "plan", "assignment", "grant", "erase", "applyExpiry"].includes(
-    operation.kind,
-  );
+  return [
+    "limit",
+    "policy",
+    "override",
+    "plan",
+    "assignment",
+    "grant",
+    "rebill",
+    "erase",
+    "applyExpiry",
+  ].includes(operation.kind);
 }
 
 type PolicyRule = Rule & Pick<PolicySettings, "lateMs" | "maxOverage"> & { readonly closedUpTo?: number };
@@ -234,6 +250,7 @@ export class NaiveLimiter {
   readonly #counters: LimiterCounters;
   readonly #reached: (name: LimiterCase) => void;
   readonly #reachedInEvents: (name: EventCase) => void;
+  readonly #observed = new WeakMap<Rebill, Uint8Array | undefined>();
   #changes = 0;
   #now = 0;
 
@@ -310,6 +327,7 @@ export class NaiveLimiter {
     if (operation.kind === "plan") return this.#putPlan(operation);
     if (operation.kind === "assignment") return this.#assign(operation);
     if (operation.kind === "grant") return this.#grant(operation);
+    if (operation.kind === "rebill") return this.#rebill(operation);
     if (operation.kind === "erase") return encodedOutcome([this.erasure.erase(operation, time)]);
     if (operation.kind === "applyExpiry") return this.#applyExpiry(operation);
     const result = operation.kind === "policy" ? this.#putPolicy(operation) : this.#putOverride(operation);
@@ -366,17 +384,111 @@ export class NaiveLimiter {
     return "POLICY_CONFLICT";
   }
 
-  changeHold(change: HoldChange, now: number): void {
+  /** Whether the key names a period of a live policy, from payload format 11. */
+  isPeriod(key: string): boolean {
+    const [policy = "", , name = "", rest] = key.split(":");
+    const unit = this.hasBillingRecord ? this.policies.get(policy)?.settings.unit : undefined;
+    return (
+      unit !== undefined && rest === undefined && findUtcPeriod(unit, name.split("~")[0] ?? "") !== undefined
+    );
+  }
+
+  refusesDecrement(key: string, by: bigint): boolean {
+    const isRefused = by < 0n && this.isPeriod(key);
+    this.#note("decrements of a period refused", isRefused);
+    return isRefused;
+  }
+
+  payDirectUsage(change: DirectUsage, now: number): void {
     const [name = "", subject = ""] = change.key.split(":");
     const policy = this.policies.get(name);
-    const period = [...(policy?.periods.stored ?? [])].find(({ key }) => key === change.key);
-    if (!this.hasSubscriptions || policy === undefined || period === undefined) return;
+    if (!this.hasSubscriptions || policy === undefined) return;
     this.#now = now;
+    const stored = policy.periods.find(change.key);
+    const isExact = stored !== undefined && !stored.isEstimated;
+    const found = isExact ? { period: stored, end: stored.until } : this.#estimate(policy, change.key);
+    if (found === undefined) return;
+    const { period, end } = found;
     const { notifyAt = [], notifyBelow } = policy.settings;
-    const at = change.at ?? Math.min(now, period.until - 1);
-    const call = { subject, period, now, at, reservedAt: at, notifyAt, notifyBelow };
+    const isHeld = change.reserved !== undefined;
+    const expiry =
+      this.#counter(period.key)?.expiry ?? period.nominalUntil + (policy.settings.keepMs ?? NEVER);
+    if (expiry <= now && !(isExact && isHeld)) return;
+    const at = (isExact && isHeld ? change.at : undefined) ?? Math.min(change.at ?? now, end - 1);
+    const call = { subject, period, now, at, reservedAt: isHeld ? at : undefined, notifyAt, notifyBelow };
     const max = this.#currentMax(name, subject);
-    policy.credits.changeHold({ ...call, isBlocked: false, maxOverage: 0n }, change, max);
+    const needsLedger = policy.credits.payDirectUsage(
+      { ...call, isBlocked: false, maxOverage: 0n },
+      change,
+      max,
+    );
+    if (needsLedger && stored === undefined) policy.periods.add(period, now);
+  }
+
+  /** The period of a counter that no check has stored, and the earliest time at which it can end. */
+  #estimate(policy: Policy, key: string): { readonly period: NaivePeriod; readonly end: number } | undefined {
+    const [name = "", subject = "", periodName = ""] = key.split(":");
+    const utc =
+      this.isPeriod(key) && !periodName.includes("~")
+        ? findUtcPeriod(policy.settings.unit ?? "day", periodName)
+        : undefined;
+    const counter = this.#counter(key);
+    const calendars = this.#assignments
+      .calendars(name, subject)
+      .changes.filter((one) => (one.subject ?? subject) === subject);
+    if (!utc || !counter || calendars.every(({ anchor }) => !anchor === periodName.includes("@")))
+      return undefined;
+    const hoursMs = calendars.some(({ zone = "UTC" }) => zone !== "UTC") ? 3_600_000 : 0;
+    const from = utc.from - 14 * hoursMs;
+    const bounds = { from, until: utc.until + 12 * hoursMs, searchFrom: from };
+    if (closingTime(policy.periods.retentions, bounds.until) <= this.#now) return undefined;
+    const period = policy.periods.find(key) ?? {
+      ...adoptedPeriod(`${name}:${subject}`, key, bounds, counter.expiry ?? NEVER),
+      isEstimated: true,
+    };
+    return { period, end: utc.until - 14 * hoursMs };
+  }
+
+  /**
+   * The product may leave out any period, and typos.slow.test.ts checks those decisions. The model divides the others itself, and
+   * also the periods that a forced rebill reports as right.
+   */
+  #rebill(operation: Rebill): Outcome {
+    const { policy: name, periods, isForced } = operation;
+    const policy = this.policies.get(name);
+    if (policy?.settings.unit === undefined) return refusal("POLICY_NOT_FOUND", 0);
+    const encoded = this.#observed.get(operation);
+    const reported = encoded === undefined ? [] : decodeRebillResults(encoded);
+    const results = periods.map(({ subject, name: periodName, inferred }, at) => {
+      const key = `${name}:${subject}:${periodName}`;
+      const [counter, stored, decided] = [this.#counter(key), policy.periods.find(key), reported[at]];
+      const adopted =
+        inferred && adoptedPeriod(`${name}:${subject}`, key, inferred, counter?.expiry ?? NEVER);
+      const period = stored === undefined || stored.isEstimated ? adopted : stored;
+      if (counter === undefined || period === undefined) return undefined;
+      const real = defined(decided, "model: a period with a counter has a result");
+      const divides = isRebilled(real) || (isForced && real.leftOut === undefined);
+      const max = period.until > this.#now + 1 ? this.#currentMax(name, subject) : real.max;
+      const amounts = policy.credits.rebillPeriod({ subject, period, now: this.#now }, max, {
+        divides,
+        isForced,
+      });
+      const result = { ...real, ...amounts, held: sumHolds(counter) };
+      const { before, after, leftOut } = result;
+      if (isRebilled(result)) policy.periods.add(period, this.#now);
+      this.#note("rebills that billed more", after.granted + after.overage > before.granted + before.overage);
+      this.#note("rebills that returned credit", after.granted < before.granted);
+      this.#note("rebills that changed nothing", !isRebilled(result) && leftOut === undefined);
+      this.#note("periods left out of a rebill", leftOut !== undefined);
+      return result;
+    });
+    return toRebillOutcome(results);
+  }
+
+  /** Takes the product's outcome of a rebill, before the model performs it. */
+  observe(operation: Operation, outcome: Outcome): void {
+    if (operation.kind === "rebill" && outcome.kind === "done")
+      this.#observed.set(operation, outcome.encoded);
   }
 
   #currentMax(name: string, subject: string): bigint {
@@ -393,8 +505,11 @@ export class NaiveLimiter {
     if (now === 0) return refusal("CLOCK_SKEW", 0);
     const longest = LONGEST_PERIOD_MS[policy.settings.unit];
     const { policy: name, subject, asOf = now } = operation;
-    const own = [...policy.periods.stored].filter(({ base }) => base === `${name}:${subject}`);
-    const near = own.filter(({ from }) => from >= now - 2 * longest && from <= now + longest);
+    const all = [...policy.periods.stored].filter(({ base }) => base === `${name}:${subject}`);
+    const isNear = ({ from }: NaivePeriod): boolean => from >= now - 2 * longest && from <= now + longest;
+    const own = all.filter(({ isEstimated }) => !isEstimated);
+    const near = own.filter(isNear);
+    const estimates = all.filter((period) => period.isEstimated && isNear(period)).reverse();
     const ended = (asOf < now ? own : near).filter(
       ({ until, nominalUntil }) => until <= now && now < closingTime(policy.periods.retentions, nominalUntil),
     );
@@ -406,7 +521,7 @@ export class NaiveLimiter {
     const result = policy.credits.put(
       operation,
       now,
-      { near, ended, around },
+      { near, ended, around, estimates },
       current,
       () => ++this.#changes,
     );
@@ -710,10 +825,13 @@ export class NaiveLimiter {
     for (const [position, { account, id, closesAt, isExpired, isReopened, limit }] of charges.entries()) {
       const isOwned = !("policy" in limit) && this.guard(account.name, "increment", now);
       if (isOwned) return refusal(isOwned, position);
+      if (!("policy" in limit) && this.refusesDecrement(account.name, limit.cost))
+        return refusal("POLICY_CONFLICT", position);
       if (closesAt <= now) this.#reachedInEvents("checks refused by a closed period");
       if (isReopened)
         this.#reachedInEvents("checks refused by a period that closed under a shorter lateEvents");
       if (closesAt <= now || isExpired) return refusal("EVENT_TOO_LATE", position);
+      if (this.#refusesSubject(limit, id)) return refusal("EVENT_CONFLICT", position);
       if ((id || account.kind === "slots") && hold && holdExpiry(hold, now) <= now)
         return refusal("EXPIRY_PASSED", position);
     }
@@ -724,11 +842,25 @@ export class NaiveLimiter {
     return this.#countAll(charges, check, { settles, isDryRun });
   }
 
+  #refusesSubject(limit: Limit, id: OpenId | undefined): boolean {
+    if (!this.hasBillingRecord || !("policy" in limit) || !/^\.{0,2}$/.test(limit.subject)) return false;
+    const isRefused =
+      this.policies.get(limit.policy)?.settings.lateMs !== undefined &&
+      (id ? id.state === "free" : limit.cost > 0n);
+    this.#note(
+      id === undefined ? "checks refused for their subject" : "events refused for their subject",
+      isRefused,
+    );
+    return isRefused;
+  }
+
   /** Whether a counter refuses an event that it would otherwise count. */
   #refusesEvent({ account, limit, id }: Charge, { isUsage }: CheckLimits): boolean {
     if (!this.hasSafeDefaults || id === undefined || account.kind === "slots") return false;
     const { value = 0n, held = 0n, usedElsewhere = 0n } = account;
     const [isBilled, isNew] = [isUsage === true && account.kind === "a period", id.state === "free"];
+    const lacksUsage =
+      !account.isResetFragment && -limit.cost > this.#refundable(value + usedElsewhere, held);
     const reasons = [
       ["checks refused for a missing amount", limit.lacksAmount && !isNew && id.hold?.hold?.by !== 1n],
       [
@@ -736,9 +868,10 @@ export class NaiveLimiter {
         isBilled && isNew && "policy" in limit && /^\.{0,2}$/.test(limit.subject),
       ],
       ["events refused as too far ahead", isBilled && isNew && limit.cost > 0n && id.at > this.#now + DAY_MS],
+      ["refunds refused for lack of usage", isBilled && lacksUsage],
       [
-        "refunds refused for lack of usage",
-        isBilled && !account.isResetFragment && -limit.cost > this.#refundable(value + usedElsewhere, held),
+        "checks' refunds refused for lack of usage",
+        this.hasBillingRecord && "policy" in limit && account.kind === "a period" && lacksUsage,
       ],
     ] as const;
     const [reason] = reasons.find(([, applies]) => applies) ?? [];
@@ -854,6 +987,7 @@ export class NaiveLimiter {
       if (value !== clamped(value)) return refusal("COUNTER_OVERFLOW", position);
     }
     const results: Changed[] = [];
+    const direct: DirectUsage[] = [];
     const verdicts = steps.map((step): Verdict => {
       const { charge, wait } = step;
       const { account: before, isEnforced, limit } = charge;
@@ -861,6 +995,11 @@ export class NaiveLimiter {
       const isStuck = !isAllowed && wait !== 0 && account.isEndless === true;
       const resets = check.resets && (isAllowed || !this.isLegacy);
       if (!isDryRun && (resets || account !== before || isStuck)) results.push(...account.save());
+      const by = (account.value ?? 0n) - (account.held ?? 0n) - ((before.value ?? 0n) - (before.held ?? 0n));
+      if (!isDryRun && !("policy" in limit) && by > 0n && this.isPeriod(account.name)) {
+        const recorded = (before.value ?? 0n) - (before.held ?? 0n);
+        direct.push({ key: account.name, recorded, by, reserved: undefined, at: charge.id?.at ?? limit.at });
+      }
       if (!isDryRun) charge.savePeriods?.(isAllowed && !("isSkipped" in step));
       this.#note(`calls allowed by ${account.kind}`, isAllowed && limit.cost > 0n);
       this.#note(`calls refused by ${account.kind}`, isEnforced && wait !== 0);
@@ -876,6 +1015,7 @@ export class NaiveLimiter {
         ...(isAllowed && "event" in step && { event: step.event }),
       };
     });
+    for (const usage of direct) this.payDirectUsage(usage, now);
     return { kind: "done", results, verdicts, time: now, replayed: false };
   }
 

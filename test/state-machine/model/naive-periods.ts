@@ -4,7 +4,7 @@
  * a name may have been used before.
  */
 
-import type { NamedPeriod } from "../../../src/state-machine/billing/apply-expiry.ts";
+import type { NamedPeriod } from "../../../src/state-machine/billing/named-periods.ts";
 import { LONGEST_PERIOD_MS, type PeriodProposal, type PeriodUnit } from "../../../src/state-machine/index.ts";
 import { type Era, findCalendarPeriod } from "./naive-calendars.ts";
 import type { Counter } from "./naive-events.ts";
@@ -52,6 +52,8 @@ export interface NaivePeriod {
   /** False if `timestamps` may be incomplete, as in an adopted period or after a clock reset. */
   knowsTimestamps: boolean;
   readonly isAdopted: boolean;
+  /** Set if an increment has stored it. Only its key finds it then. */
+  readonly isEstimated?: boolean;
   /** The bounds of the paid period, if other stored periods may have some of its usage. */
   paidFrom?: number | undefined;
   paidUntil?: number | undefined;
@@ -151,11 +153,23 @@ export class NaivePeriods {
     now: number,
   ): NaivePeriod | undefined {
     const known = this.#list(base).find((period) => period.key === key);
-    if (known !== undefined || bounds === undefined) return known;
+    if (known !== undefined || bounds === undefined) return known ?? this.find(key);
     const period = adoptedPeriod(base, key, bounds, NEVER);
+    this.add(period, now);
+    return period;
+  }
+
+  find(key: string): NaivePeriod | undefined {
+    return [...this.stored].find((period) => period.key === key);
+  }
+
+  /** Replaces an estimate of the period. */
+  add(period: NaivePeriod, now: number): void {
+    const estimate = this.find(period.key);
+    if (estimate !== undefined && estimate !== period)
+      this.#note("estimated periods adopted", this.stored.delete(estimate));
     this.stored.add(period);
     this.endLegacy(now);
-    return period;
   }
 
   backdate(time: number): void {
@@ -294,7 +308,7 @@ export class NaivePeriods {
   }
 
   #list(base: string): NaivePeriod[] {
-    return [...this.stored].filter((period) => period.base === base);
+    return [...this.stored].filter((period) => period.base === base && !period.isEstimated);
   }
 
   #adopt(request: PeriodRequest, known: NaivePeriod[], proposal: PeriodProposal): boolean {
@@ -335,7 +349,7 @@ export class NaivePeriods {
       namedSince < this.#removedUntil ||
       (proposal.mayCollide && this.#mayHaveLost({ from: namedSince, until: time + 1 }, now));
     let key = mayRepeat && this.#removedUntil <= time ? `${plain}~${from}` : plain;
-    const taken = known.map((period) => period.key);
+    const taken = [...known, ...this.stored].map((period) => period.key);
     this.#note("erased names avoided", isRetired(key));
     for (let number = proposal.serial; taken.includes(key) || this.#counter(key) || isRetired(key); number++)
       key = `${plain}~${number}`;
@@ -411,8 +425,7 @@ export class NaivePeriods {
       this.#note(period.isAdopted ? "periods adopted" : "periods stored");
       this.#note("periods with a numbered name", period.key.includes("~"));
     }
-    this.stored.add(period);
-    this.endLegacy(now);
+    this.add(period, now);
     if (at > now && contains(period, at)) period.timestamps.push(at);
     return period;
   }
@@ -456,7 +469,7 @@ function emptyPeriod(
   return { base, ...bounds, stamps, ...flags, ...times, timestamps: [], referrals: new Map() };
 }
 
-function adoptedPeriod(
+export function adoptedPeriod(
   base: string,
   key: string,
   { from, until, searchFrom }: NonNullable<NamedPeriod["inferred"]>,

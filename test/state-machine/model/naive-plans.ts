@@ -122,7 +122,23 @@ export const RETRY_CASES = [
 /** The rule of payload format 11 for a request's fixed window. */
 export const WINDOW_CASES = ["windows shortened"] as const;
 
+/** The rules of payload format 11 for increments, checks and rebills. */
+export const SLIP_CASES = [
+  "increments paid like usage",
+  "increments paid by a grant",
+  "increments paid without a stored period",
+  "estimated periods adopted",
+  "decrements of a period refused",
+  "checks' refunds refused for lack of usage",
+  "checks refused for their subject",
+  "rebills that billed more",
+  "rebills that returned credit",
+  "rebills that changed nothing",
+  "periods left out of a rebill",
+] as const;
+
 export type PlanCase = (
+  | typeof SLIP_CASES
   | typeof WINDOW_CASES
   | typeof WEBHOOK_CASES
   | typeof RARE_WEBHOOK_CASES

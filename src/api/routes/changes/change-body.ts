@@ -32,6 +32,7 @@ const DESCRIBE: { readonly [Kind in ChangeKind]: (value: ChangedValue<Kind>, tim
   webhook: describeSetting,
   databases: describeSetting,
   resume: describeSetting,
+  rebill: (amounts) => amounts,
 };
 
 function describeSetting(text: string): Values {
