@@ -24,8 +24,8 @@ const READER_STATUSES: Readonly<Record<number, string>> = {
     patchOverride listBlocked resetSubject deleteOverride putPlan deletePlan assignPlan eraseSubject recordUsage putGrant voidGrant
     listWebhooks addWebhook rotateWebhookSecret updateWebhook retryWebhook removeWebhook addMember promoteMember
     removeMember replaceMember moveMember transferLeadership resetClock resume enableDatabases copySmallValues
-    takeBackup expectBackup reportOneOffBackup endBackupSchedule recordBackup backupStatus listTokens createToken
-    revokeToken setAccess hitBadge incrementElsewhere incrementData countItems incrementLabels readControl`,
+    takeBackup readBackupLog reportBackupLog expectBackup reportOneOffBackup endBackupSchedule recordBackup backupStatus
+    listTokens createToken revokeToken setAccess hitBadge incrementElsewhere incrementData countItems incrementLabels readControl`,
   // A gateway would take a 401 or 403 for a decision about its end user.
   500: "gateRequest",
 };
