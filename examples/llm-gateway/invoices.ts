@@ -55,7 +55,6 @@ export async function writeInvoices(job: InvoiceJob): Promise<InvoiceRun> {
 
 async function writeInvoice(job: InvoiceJob, row: UsageRow): Promise<bigint> {
   const { id, subject, key, start, end, used, granted: prepaid, overage, parts = [] } = row;
-  if (id === undefined) throw new Error("the invoice job needs nodes of release 2.0.0 or later");
   const { from: number } = await job.client.allocate(NUMBERS_KEY, 1, { event: id });
   // The subscription and the credits are paid for already. Only the total is rounded.
   const cents = (overage * MICRODOLLARS_PER_TOKEN + MICRODOLLARS_PER_CENT / 2n) / MICRODOLLARS_PER_CENT;

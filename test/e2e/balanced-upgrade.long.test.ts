@@ -1,4 +1,4 @@
-/** Upgrades a cluster of 1.1.0 behind HAProxy while it bills by the minute, and tries the rules of version 11 on the way. */
+/** Upgrades a cluster of 2.0.0 behind HAProxy while it bills by the minute, and tries the rules of version 12 on the way. */
 
 import { expect, it, onTestFinished } from "vitest";
 import { Balancer } from "../../chaos/cluster/balancer.ts";
@@ -6,7 +6,7 @@ import type { ProcessCluster } from "../../chaos/index.ts";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import type { RaftallyClient } from "../../src/client/index.ts";
 import { requires } from "../support/capability.ts";
-import { checkOutRelease, RELEASE_1_1 } from "../support/released.ts";
+import { checkOutRelease, RELEASE_2_0 } from "../support/released.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
 import { Receiver } from "../support/webhook-receiver.ts";
@@ -19,7 +19,7 @@ import {
   startMixed,
   untilVersion,
 } from "./mixed-cluster.ts";
-import { createPolicies, RULES, tryRules } from "./version-11-rules.ts";
+import { createPolicies, RULES, tryRules } from "./upgrade-rules.ts";
 
 const ALLOWANCE = 40;
 const CUSTOMERS = 20;
@@ -71,11 +71,11 @@ async function balance(cluster: ProcessCluster): Promise<string> {
   return balancer.url;
 }
 
-it("the totals and invoices of an application of 1.1.0 are exact through an upgrade behind a load balancer, and the new rules of the state machine wait for the last node", async (context) => {
+it("the totals and invoices of an application of 2.0.0 are exact through an upgrade behind a load balancer, and the new rules of the state machine wait for the last node", async (context) => {
   requires(context, "history", "haproxy");
-  const programs = new Map(NODES.map((id) => [id, programOf(RELEASE_1_1)]));
+  const programs = new Map(NODES.map((id) => [id, programOf(RELEASE_2_0)]));
   const cluster = await startMixed(programs, ["--writes", "forward", ...LONG_TIMEOUTS]);
-  await untilVersion(cluster, RELEASE_1_1.clusterVersion);
+  await untilVersion(cluster, RELEASE_2_0.clusterVersion);
   const admin = operator(cluster);
   const receiver = await Receiver.start();
   receiver.secret = (await admin.webhooks.add(receiver.url)).secret;
@@ -84,7 +84,7 @@ it("the totals and invoices of an application of 1.1.0 are exact through an upgr
   const { token } = await admin.createToken("app", { count: ["tokens:"] });
   await admin.setAccess({});
 
-  const released = await import(`${checkOutRelease(RELEASE_1_1.commit)}/src/client/index.ts`);
+  const released = await import(`${checkOutRelease(RELEASE_2_0.commit)}/src/client/index.ts`);
   const urls = [await balance(cluster)];
   const billing = startBilling(new released.RaftallyClient({ urls, token, timeoutMs: 60_000 }));
   const upgrade = async (id: string): Promise<void> => {

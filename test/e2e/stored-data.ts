@@ -319,7 +319,7 @@ async function invoices(cluster: ProcessCluster): Promise<Stored> {
         });
       }
       // This closes the periods that have ended.
-      await succeed(cluster, "PATCH /v1/policies/tokens", { lateEvents: "1ms" });
+      await succeed(cluster, "PATCH /v1/policies/tokens", { lateEvents: "1ms", force: true });
       const now = new Date(Date.now() + 1_000).toISOString();
       const billed: string[] = [];
       for (const range of [`closedTo=${now}`, `at=${now}`]) {

@@ -33,10 +33,10 @@ const INCLUDED_IN: Readonly<Record<Permission, readonly Permission[]>> = {
   operate: ["operate"],
 };
 
-/** The widest `--anonymous-from` of the nodes that the page has heard from. A node of 1.1.0 serves everybody. */
+/** The widest `--anonymous-from` of the nodes that the page has heard from. */
 export function useAnonymousFrom(): AnonymousFrom {
   return useCluster(({ nodes }) => {
-    const values = nodes.map(({ report }) => report && (report.anonymousFrom ?? "anywhere"));
+    const values = nodes.map(({ report }) => report?.anonymousFrom);
     return (
       (["anywhere", "network", "loopback"] as const).find((value) => values.includes(value)) ?? "nowhere"
     );

@@ -221,7 +221,7 @@ it.each<[string, (api: CreditBench) => Promise<unknown>, remaining: number]>([
     "reserves no credit once January is closed",
     async (api) => {
       await api.grant("g", 80);
-      await api.patch("tokens", { lateEvents: "1h" });
+      await api.patch("tokens", { lateEvents: "1h", force: true });
     },
     180,
   ],

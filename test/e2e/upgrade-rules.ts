@@ -1,4 +1,4 @@
-/** The rules that release 2.0.0 adds, and the result of each before and after the cluster has version 11. */
+/** Requests that meet the rules of cluster versions 11 and 12, and the result of each before and after the cluster has version 12. */
 
 import { send, succeed } from "./every-feature.ts";
 
@@ -25,6 +25,11 @@ const hold = (subject: string, by: number): Request => [
   { by, event: "e", hold: "1h" },
 ];
 const assign = (subject: string, body: object): Request => [`PATCH /v1/subjects/${subject}`, body];
+const grant = (subject: string, more: object): Request => [
+  `PUT /v1/policies/quota/subjects/${subject}/grants/g`,
+  { amount: 5, ...more },
+];
+const increment = (key: string, by: number): Request => [`POST /v1/counters/${key}/increment`, { by }];
 const periodKey = (subject: string): string => `quota:${subject}:${new Date().getUTCFullYear()}`;
 
 function rule(name: string, mixed: string, after: string, requests: Rule["requests"]): Rule {
@@ -35,13 +40,15 @@ export const RULES: readonly Rule[] = [
   rule("a late event", "EVENT_TOO_LATE", "EVENT_TOO_LATE", (s) => [usage(s, { at: inDays(-800) })]),
   rule("a null amount", "INVALID_BODY", "INVALID_BODY", (s) => [usage(s, { by: null })]),
   rule("a refund without a time", "INVALID_BODY", "INVALID_BODY", (s) => [usage(s, { by: -1 })]),
-  rule("a settlement without an amount", "ok", "EVENT_CONFLICT", (s) => [
+  rule("a settlement without an amount", "EVENT_CONFLICT", "EVENT_CONFLICT", (s) => [
     ["POST /v1/limit", { policy: "quota", subject: s, cost: 40, event: "e", hold: "1h" }],
     usage(s, {}),
   ]),
-  rule("a refund beyond the usage", "ok", "EVENT_CONFLICT", (s) => [usage(s, { by: -1, at: inDays(0) })]),
-  rule("an event of next week", "ok", "EVENT_CONFLICT", (s) => [usage(s, { at: inDays(7) })]),
-  rule("a deleted period", "ok", "POLICY_CONFLICT", (s) => [
+  rule("a refund beyond the usage", "EVENT_CONFLICT", "EVENT_CONFLICT", (s) => [
+    usage(s, { by: -1, at: inDays(0) }),
+  ]),
+  rule("an event of next week", "EVENT_CONFLICT", "EVENT_CONFLICT", (s) => [usage(s, { at: inDays(7) })]),
+  rule("a deleted period", "POLICY_CONFLICT", "POLICY_CONFLICT", (s) => [
     usage(s, {}),
     [`DELETE /v1/counters/${periodKey(s)}`],
   ]),
@@ -55,7 +62,7 @@ export const RULES: readonly Rule[] = [
     assign(s, { plan: "pro", anchor: inDays(0), next: { plan: null, from: inDays(30), anchor: inDays(30) } }),
     usage(s, { event: "f" }),
   ]),
-  rule("a repeated plan", "ok", "PLAN_CONFLICT", (s) => [
+  rule("a repeated plan", "PLAN_CONFLICT", "PLAN_CONFLICT", (s) => [
     assign(s, { plan: "pro", next: { plan: null, from: inDays(9) } }),
     assign(s, { plan: "pro" }),
   ]),
@@ -69,11 +76,11 @@ export const RULES: readonly Rule[] = [
     [`DELETE /v1/subjects/${s}?force=true`],
     usage(s, {}),
   ]),
-  rule("a dated grant", "UPGRADE_PENDING", "ok", (s) => [
+  rule("a dated grant", "ok", "ok", (s) => [
     [`PUT /v1/policies/quota/subjects/${s}/grants/g`, { amount: 5, asOf: inDays(-1) }],
   ]),
-  rule("a hold with another amount", "ok", "EVENT_CONFLICT", (s) => [hold(s, 2), hold(s, 3)]),
-  rule("a set over holds", "ok", "COUNTER_HAS_HOLDS", (s) => [
+  rule("a hold with another amount", "EVENT_CONFLICT", "EVENT_CONFLICT", (s) => [hold(s, 2), hold(s, 3)]),
+  rule("a set over holds", "COUNTER_HAS_HOLDS", "COUNTER_HAS_HOLDS", (s) => [
     hold(s, 2),
     [`PUT /v1/counters/${s}`, { value: 9 }],
   ]),
@@ -85,7 +92,7 @@ export const RULES: readonly Rule[] = [
     ["POST /v1/limit", { policy: "seats", subject: s, event: "e", hold: "forever" }],
     usage(s, { policy: "seats" }),
   ]),
-  rule("a settled excess", "UPGRADE_PENDING", "ok", (s) => {
+  rule("a settled excess", "ok", "ok", (s) => {
     const event = { subject: s, event: "e", by: 9 };
     const limits = [{ policy: "quota" }, { policy: "rate" }];
     return [
@@ -106,10 +113,41 @@ export const RULES: readonly Rule[] = [
     ["POST /v1/limit", { policy: s, subject: "2001:db8:1::7" }],
   ]),
   rule("the blocked subjects", "ok", "ok", () => [["GET /v1/policies/rate/blocked"]]),
-  rule("concurrent webhooks", "UPGRADE_PENDING", "ok", () => [
-    ["PATCH /v1/webhooks/default", { concurrency: 8 }],
-  ]),
+  rule("concurrent webhooks", "ok", "ok", () => [["PATCH /v1/webhooks/default", { concurrency: 8 }]]),
   rule("a resume without a pause", "ok", "ok", () => [["DELETE /v1/pause"]]),
+  rule("a redelivered order", "EVENT_CONFLICT", "EVENT_CONFLICT", (s) => [
+    hold(s, 2),
+    [`POST /v1/counters/${s}/confirm`, { event: "e" }],
+    hold(s, 2),
+  ]),
+  rule("a redelivered sign-up", "ok", "ok", (s) => [
+    assign(s, { plan: "pro", anchor: inDays(-1) }),
+    assign(s, { plan: "pro", anchor: inDays(0) }),
+  ]),
+  rule("a redelivered top-up", "ok", "ok", (s) => [
+    grant(s, { expires: inDays(90) }),
+    grant(s, { expires: inDays(90.0001) }),
+  ]),
+  rule("a grant that has expired since its asOf", "EXPIRY_PASSED", "ok", (s) => [
+    grant(s, { asOf: inDays(-2), expires: "1d" }),
+  ]),
+  rule("a shortened window", "ok", "ok", (s) => [
+    ["POST /v1/limit", { key: s, max: 1, window: "1d" }],
+    ["POST /v1/limit", { key: s, max: 1, window: "1h" }],
+  ]),
+  rule("an increment of a period", "ok", "ok", (s) => [usage(s, {}), increment(periodKey(s), 200)]),
+  rule("a decrement of a period", "ok", "POLICY_CONFLICT", (s) => [
+    usage(s, {}),
+    increment(periodKey(s), -1),
+  ]),
+  rule("a check's refund without usage", "ok", "EVENT_CONFLICT", (s) => [
+    ["POST /v1/limit", { policy: "quota", subject: s, cost: -1, event: "e" }],
+  ]),
+  rule("a typo in lateEvents", "INVALID_BODY", "INVALID_BODY", () => [
+    ["PATCH /v1/policies/quota", { lateEvents: "1s" }],
+  ]),
+  rule("a rebill", "UPGRADE_PENDING", "ok", () => [["POST /v1/policies/quota/rebill"]]),
+  rule("the history of changes", "ok", "ok", () => [["GET /v1/changes"]]),
 ];
 
 export async function createPolicies(url: string): Promise<void> {
