@@ -25,6 +25,8 @@ import type { LogHistory } from "./log-history.ts";
 
 /** The log leaves this much of the volume free, for other programs and for its own growth during a backup. */
 const MARGIN = { share: 0.05, bytesMax: 1_073_741_824 } as const;
+/** The test restore takes a snapshot, which must leave 2 MiB and up to 16 MiB more free. The rest is for its small files. */
+const TEST_SPARE_BYTES = { fixed: 3_145_728, copyMax: 16_777_216 } as const;
 /** The listing lets the log be copied after reading this many headers. */
 const HEADERS_PER_TURN = 200;
 
@@ -101,13 +103,15 @@ export class BackupVolume {
   async beginBackup(isClusterUp: boolean): Promise<void> {
     const own = await this.#listOwn();
     const lastBytes = own.backups.at(-1)?.manifest.bytes ?? 0;
-    const neededBytes = Math.max(COPIES * (this.#stateBytes || lastBytes), ...this.#neighbors.values());
+    const copyBytes = this.#stateBytes || lastBytes;
+    const spareBytes = TEST_SPARE_BYTES.fixed + Math.min(copyBytes, TEST_SPARE_BYTES.copyMax);
+    const neededBytes = Math.max(COPIES * copyBytes + spareBytes, ...this.#neighbors.values());
     const oldLogs = listLogsBefore(own, this.#neededFrom);
     await this.#deleteUntil(oldLogs, neededBytes + (await this.#measure()).marginBytes);
     await this.#deleteUntil(listSurplus(own, this.#options.keep), neededBytes);
     const recentLogs = own.logs.filter((file) => !oldLogs.includes(file));
     const { freeBytes } = await this.#measure();
-    // The estimate includes the free space within SQLite's pages, so a backup like the last one may fit in less.
+    // The estimate is generous, so a backup like the last one may fit in less.
     const leastBytes = Math.max(COPIES * lastBytes, ...this.#neighbors.values());
     if (isClusterUp && freeBytes < neededBytes && freeBytes + (await sumSizes(recentLogs)) >= leastBytes)
       await this.#deleteUntil(recentLogs, neededBytes);

@@ -178,8 +178,7 @@ it("on a volume that is too small for the log, a schedule gives up the log for a
   const cluster = await kit.startCluster({ size: 1 });
   const first = kit.startSchedule(volume, cluster.urls);
   await first.until(kit.SAVED);
-  await growLog(cluster.node("n1").url);
-  await growLog(cluster.node("n1").url);
+  for (let mib = 0; mib < 4; mib++) await growLog(cluster.node("n1").url);
   await kit.awaitCopy(cluster, volume);
   await kit.stopSchedule(first);
   const logs = kit.listFiles(volume, ".log");
@@ -192,7 +191,7 @@ it("on a volume that is too small for the log, a schedule gives up the log for a
   await kit.stopSchedule(second);
   await cluster.startNode("n1");
   const third = kit.startSchedule(volume, cluster.urls, "--every", "1s");
-  await third.until(kit.SAVED);
+  await until(() => kit.SAVED.test(third.text()), "a backup");
   expect(kit.listFiles(volume, ".log")).not.toContain(logs[0]);
   expect(kit.listFiles(volume, ".backup").length).toBeGreaterThanOrEqual(2);
 });
@@ -212,7 +211,7 @@ it("on the node's disk, the log stops before the node's reserve", { timeout: 300
   }, "the log's copy pauses");
 });
 
-it("on a filling volume, the log deletes its files before the last backup, and a backup deletes the surplus ones", {
+it("on a volume that is too small for all files, the log deletes its files before the last backup, and a backup deletes the surplus ones", {
   timeout: 300_000,
 }, async (context) => {
   const volume = mountDisk(context, 16);
@@ -237,7 +236,9 @@ it("on a filling volume, the log deletes its files before the last backup, and a
   // Backups expire only after a new one is saved, for which there is no room.
   for (const name of kit.listFiles(volume, ".log")) rmSync(join(volume, name));
   rmSync(join(volume, "ballast"));
-  fill(volume, 0);
-  await kit.startSchedule(volume, cluster.urls, "--every", "1s", "--keep", "2").until(kit.SAVED);
+  fill(volume, 3);
+  const schedule = kit.startSchedule(volume, cluster.urls, "--every", "1s", "--keep", "2");
+  await until(() => kit.SAVED.test(schedule.text()), "a backup");
+  expect(schedule.text()).toMatch(/backups up to/);
   expect(kit.listFiles(volume, ".backup")).not.toContain(backups[0]);
 });
