@@ -97,7 +97,10 @@ describe.each([...COMPARED])("the code of release $version", ({ commit, clusterV
     const checkout = checkOutRelease(commit);
     const folder = stateMachineFolder(checkout);
     const firstVersion = await loadFirstVersion(context);
+    // The index of 2.0.0 does not export `encodeOutcome`.
+    const codec = join(checkout, "src", folder, "encoding", "outcome-codec.ts");
     const released = {
+      ...(existsSync(codec) && (await import(codec))),
       ...(await import(join(checkout, "src", folder, "index.ts"))),
       knows: (item: machine.Item) => item.kind === "run" || firstVersion(item.command) <= clusterVersion,
     };
