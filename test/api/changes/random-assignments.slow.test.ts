@@ -29,7 +29,10 @@ it("an assignment that alters a limit or a usage row has one record, and sending
     await api.grant("g", 40);
     const read = async () => ({
       bill: [
-        await api.usage(`&since=${new Date(START - 40 * DAY_MS).toISOString()}`),
+        // `aboveLimit` is an estimate, whose method changes with any backdated request. It bills nothing.
+        (await api.usage(`&since=${new Date(START - 40 * DAY_MS).toISOString()}`)).map(
+          ({ aboveLimit, ...row }) => row,
+        ),
         await api.get(SUBJECT),
       ],
       records: (await api.changes("?kind=assignment")).length,
