@@ -229,7 +229,7 @@ function readAssignment(transaction: Transaction, subject: string): Facts {
   const overrides = rules.policies().map((policy) => normalize(rules.override(policy, subject)?.settings));
   return {
     value: normalize({ plan, next, anchor, zone }),
-    others: [overrides, listPeriodEnds(workingSet, subject), listPastPlans(workingSet, subject, totals.time)],
+    others: [overrides, listPeriodEnds(workingSet, subject), listPastPlans(workingSet, subject)],
     isLate: hasDueChange(transaction, subject),
   };
 }
@@ -250,11 +250,10 @@ function listPeriodEnds(workingSet: WorkingSet, subject: string): unknown {
 }
 
 /** The times at which the subject got another plan, with the ID of that plan. */
-function listPastPlans(workingSet: WorkingSet, subject: string, now: number): unknown {
+function listPastPlans(workingSet: WorkingSet, subject: string): unknown {
   const series = new Series(workingSet.rows(PERIODS), ASSIGNMENT_SET, subjectSeries(subject));
   const changes = Array.from({ length: series.length }, (_, at) => series.read(at + 1));
-  // `newPeriod` dates a plan a ms ahead, and any later request of that ms moves it back.
-  const plans = [...new Map(changes.map((change) => [Math.min(now, change?.since ?? now), change?.after]))];
+  const plans = [...new Map(changes.map((change) => [change?.since, change?.after]))];
   return plans.filter(([, id], at) => id !== plans[at - 1]?.[1]);
 }
 
