@@ -32,6 +32,7 @@ import {
 } from "../../../src/state-machine/index.ts";
 import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
 import { OPERATION_KINDS } from "../../../src/state-machine/operations/all.ts";
+import { findOverrideAt } from "../../../src/state-machine/plans/plan-calendars.ts";
 import { PLANS } from "../../../src/state-machine/plans/plan-rows.ts";
 import { assignmentAt } from "../../../src/state-machine/plans/types.ts";
 import { Violation } from "../../sim/violation.ts";
@@ -226,7 +227,12 @@ function readAssignment(transaction: Transaction, subject: string): Facts {
   const { workingSet, totals } = transaction;
   const rules = workingSet.rows(RULES);
   const { plan, next, anchor, zone } = assignmentAt(workingSet.rows(PLANS).assignment(subject), totals.time);
-  const overrides = rules.policies().map((policy) => normalize(rules.override(policy, subject)?.settings));
+  const overrides = rules.policies().map((policy) => {
+    const at = { time: totals.time, behavior: transaction.behavior };
+    const { settings, assigned } =
+      findOverrideAt(rules, workingSet.rows(PLANS), { policy, subject }, at) ?? {};
+    return normalize({ settings, anchor: assigned?.anchor, zone: assigned?.zone });
+  });
   return {
     value: normalize({ plan, next, anchor, zone }),
     others: [overrides, listPeriodEnds(workingSet, subject), listPastPlans(workingSet, subject)],
