@@ -139,6 +139,10 @@ const IDEMPOTENCY_KEY = `    idempotency_key: NotRequired[str | UUID | None]
     """Makes a repeat of the call count once. The default is a random key"""
 `;
 
+const REASON = `    reason: NotRequired[str | None]
+    """Why you make the change: one line of at most ${REASON_CHARACTERS_MAX} characters"""
+`;
+
 const HEADER = `"""The arguments and results of the HTTP API. ${GENERATED}"""
 
 from collections.abc import Mapping, Sequence
@@ -160,13 +164,10 @@ class WriteOptions(CallOptions):
 ${IDEMPOTENCY_KEY}
 
 class ChangeOptions(CallOptions):
-    reason: NotRequired[str | None]
-    """Why you make the change: one line of at most ${REASON_CHARACTERS_MAX} characters"""
+${REASON}
 
-
-class RuleOptions(WriteOptions, ChangeOptions):
-    pass
-`;
+class RuleOptions(WriteOptions):
+${REASON}`;
 
 const SCALARS: Readonly<Record<string, string>> = {
   string: "str",
