@@ -14,7 +14,7 @@ import pytest
 from faults import Forward, Network, Script, until
 
 from raftally import AsyncClient, Client
-from raftally._client import IN_FLIGHT_MAX
+from raftally._pool import IN_FLIGHT_MAX
 from raftally.testing import Node
 
 Cluster = dict[str, "subprocess.Popen[bytes]"]

@@ -4,15 +4,15 @@ import inspect
 import sys
 import threading
 from collections.abc import Coroutine, Iterator
-from contextlib import closing
-from typing import Any
+from contextlib import aclosing, closing
+from typing import Any, cast
 
 import anyio
 import httpx
 
 from ._clock import call_later
 from ._network import Deadline, current_deadline, limit_stream, limit_timeout
-from ._retries import Reply, Send
+from ._retries import Reply, Send, read_response
 from ._transports import Connections, add_stream
 
 # The timeouts of httpx fire first, because they know more precisely whether a request was sent.
@@ -51,6 +51,9 @@ class Progress:
                 if self._is_abandoned:
                     raise httpx.ConnectTimeout("the attempt was abandoned")
                 self._is_connecting, self._is_sent = False, True
+            # The later events cost CPU time, and matter only if a user's transport sends the request again.
+            if self._connections is None:
+                info["request"].extensions.pop("trace", None)
         elif event.endswith(CONNECTED):
             stream = info["return_value"]
             if not is_async:
@@ -90,31 +93,33 @@ class TimedBody(httpx.SyncByteStream):
         self._stream.close()
 
 
-class Attempt:
-    def __init__(
-        self, http: httpx.Client | httpx.AsyncClient, step: Send, connections: Connections | None
-    ) -> None:
-        call, self._step, self._progress = step.call, step, Progress(connections)
-        url = step.node_url + call.path
-        self._request = http.build_request(
-            call.method, url, content=call.body, headers=call.headers, timeout=step.timeout
-        )
-        self._request.extensions["trace"] = self._progress
+def read_content(response: httpx.Response) -> bytes:
+    """Skips the decoders of httpx unless the response needs one."""
+    if response.is_stream_consumed or "Content-Encoding" in response.headers:
+        return response.read()
+    return b"".join(cast(httpx.SyncByteStream, response.stream))
 
-    def send(self, http: httpx.Client) -> Reply:
+
+class Attempt:
+    def __init__(self, request: httpx.Request, step: Send, connections: Connections | None) -> None:
+        self._request, self._step, self._connections = request, step, connections
+        self._progress = request.extensions["trace"] = Progress(connections)
+        request.extensions["timeout"] = dict.fromkeys(("connect", "read", "write", "pool"), step.timeout)
+
+    def send(self, transport: httpx.BaseTransport) -> Reply:
         token = current_deadline.set(deadline := Deadline(self._step))
         try:
-            with closing(http.send(self._request, stream=True)) as response:
+            with closing(transport.handle_request(self._request)) as response:
                 if self._is_timed() and "network_stream" not in response.extensions:
                     response.stream = TimedBody(response.stream, deadline)
-                response.read()
-            return response
+                content = read_content(response)
         except httpx.RequestError as error:
             return error
         finally:
             current_deadline.reset(token)
+        return self._finish(response, content, is_blocking=True)
 
-    async def send_async(self, http: httpx.AsyncClient) -> Reply:
+    async def send_async(self, transport: httpx.AsyncBaseTransport) -> Reply:
         def expire() -> None:
             if self._is_timed():
                 scope.cancel()
@@ -122,12 +127,19 @@ class Attempt:
         with anyio.CancelScope() as scope:
             timer = call_later(self._step.timeout + GRACE_SECONDS, expire)
             try:
-                return await http.send(self._request)
+                async with aclosing(await transport.handle_async_request(self._request)) as response:
+                    content = await response.aread()
+                return self._finish(response, content, is_blocking=False)
             except httpx.RequestError as error:
                 return error
             finally:
                 timer.cancel()
         return self._progress.abandon()
+
+    def _finish(self, response: httpx.Response, content: bytes, *, is_blocking: bool) -> Reply:
+        if self._connections:
+            self._connections.add_response(response, is_blocking=is_blocking)
+        return read_response(response, content)
 
     def _is_timed(self) -> bool:
         """A transport can turn the timeouts of a request off."""

@@ -1,4 +1,7 @@
-"""Lets threads use the limiter, which runs on one background event loop in each process."""
+"""Lets threads use the limiter, which runs on one background event loop in each process.
+
+A request that overlaps no other one is checked in its own thread, which costs less CPU time.
+"""
 
 import asyncio
 import atexit
@@ -16,6 +19,7 @@ from typing import Any, Generic, TypeVar, cast
 import httpx
 from typing_extensions import Unpack
 
+from ._checks import BlockingAttempt
 from ._client import AsyncClient, Client
 from ._limiter import Decision, Demand, FromRequest, Limiter, Options, Policies, Subject
 from ._loop import Loop, find_gevent, start_loop
@@ -130,21 +134,17 @@ def run_async(value: Awaitable[T]) -> T:
     return asyncio.run(resolve(value))
 
 
-# The limiters of a client share its copy, and thereby connections and circuit breakers.
-_copies: weakref.WeakKeyDictionary[Client, AsyncClient] = weakref.WeakKeyDictionary()
+# The limiters of a client share its copies, and thereby connections and circuit breakers.
+_copies: weakref.WeakKeyDictionary[Client, tuple[AsyncClient, Client | None]] = weakref.WeakKeyDictionary()
 
 
-def copy_as_async(client: Client) -> AsyncClient:
-    if not isinstance(client._settings["transport"], httpx.AsyncBaseTransport | None):
+def find_copies(client: Client) -> tuple[AsyncClient, Client | None]:
+    """Returns clients for the event loop and for the requests' threads. Only the loop uses a transport."""
+    transport = client._settings.transport
+    if not isinstance(transport, httpx.AsyncBaseTransport | None):
         raise TypeError("a rate limit with a custom transport needs an AsyncClient")
-    copy = AsyncClient.__new__(AsyncClient)
-    copy._caller, copy._timeout, copy._attempt_timeout = (
-        client._caller,
-        client._timeout,
-        client._attempt_timeout,
-    )
-    copy._open(**client._settings)
-    return _copies.setdefault(client, copy)
+    blocking = client._copy_as(Client) if transport is None else None
+    return _copies.setdefault(client, (client._copy_as(AsyncClient), blocking))
 
 
 class BlockingLimiter(Generic[R]):
@@ -157,7 +157,10 @@ class BlockingLimiter(Generic[R]):
     ) -> None:
         if not callable(subject):
             raise TypeError("subject must be a function of the request")
-        self._client = copy_as_async(client) if isinstance(client, Client) else client
+        copies = find_copies(client) if isinstance(client, Client) else (client, None)
+        self._client, self._blocking_client = copies
+        # The IDs of the demands that are being checked.
+        self._checking: set[int] = set()
         self._create: Callable[[], Limiter[R]] = functools.partial(Limiter, self._client, policy, **options)
         self._subject, self._limiter, self._pid = subject, self._create(), os.getpid()
 
@@ -180,13 +183,27 @@ class BlockingLimiter(Generic[R]):
             demand = cast(Demand | None, end.value)
         if demand is None or (key := (self, sorted(demand.policies), demand.subject, demand.cost)) in checked:
             return Admission(self._limiter, Decision())
-        admission = find_background().run(self._decide(demand))
+        admission = self._check(demand)
         admission.key = key
         return admission
 
-    async def _decide(self, demand: Demand) -> Admission:
+    def _check(self, demand: Demand) -> Admission:
         # The checks that were in flight at a fork never end in the child.
         if self._pid != os.getpid():
-            self._limiter, self._pid = self._create(), os.getpid()
+            self._limiter, self._checking, self._pid = self._create(), set(), os.getpid()
+        limiter, checking = self._limiter, self._checking
+        checking.add(id(demand))
+        try:
+            # Under gevent, a busy greenlet would keep the response from being read in time.
+            is_alone = len(checking) == 1 and not find_gevent("socket")
+            client = self._blocking_client if is_alone else None
+            first = limiter.check_blocking(client, demand) if client else None
+            if isinstance(first, Decision):
+                return Admission(limiter, first)
+            return find_background().run(self._decide(limiter, demand, first))
+        finally:
+            checking.discard(id(demand))
+
+    async def _decide(self, limiter: Limiter[R], demand: Demand, first: BlockingAttempt | None) -> Admission:
         find_background().clients.add(self._client)
-        return Admission(self._limiter, await self._limiter.submit(demand))
+        return Admission(limiter, await limiter.submit(demand, first))

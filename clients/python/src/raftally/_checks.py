@@ -4,13 +4,15 @@ import asyncio
 import logging
 import os
 import threading
+import time
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Any
 from weakref import WeakValueDictionary
 
 from ._allowance import LargestLimits
-from ._client import AsyncClient
+from ._client import AsyncClient, Client
 from ._clock import call_later, monotonic
 from ._errors import OutcomeUnknown, RaftallyError, Refused
 from ._results import list_verdicts
@@ -40,7 +42,36 @@ def is_outage(error: RaftallyError) -> bool:
     return error.code == "DISK_FULL" if isinstance(error, Refused) else not error.misconfigured
 
 
+def format_check(policies: tuple[str, ...], subject: str, cost: int) -> dict[str, Any]:
+    """A node reads a shared call faster if its body is flat."""
+    if len(policies) == 1:
+        return {"policy": policies[0], "subject": subject, "cost": cost}
+    return {"subject": subject, "cost": cost, "limits": [{"policy": policy} for policy in policies]}
+
+
+def format_dry_run(fields: dict[str, Any]) -> dict[str, Any]:
+    return {**{name: value for name, value in fields.items() if name != "idempotency_key"}, "dry_run": True}
+
+
+@dataclass(slots=True)
+class BlockingAttempt:
+    """The first attempt of a check, which the request's own thread has made."""
+
+    outcome: LimitResult | RaftallyError
+    start: float
+    # The seconds for which the thread may have been kept from running.
+    stalled: float
+    results_before: int
+
+    def replay(self) -> LimitResult:
+        if isinstance(self.outcome, RaftallyError):
+            raise self.outcome
+        return self.outcome
+
+
 class Checker:
+    """Has no lock, which a fork could leave held. Other threads only note results, and may race safely."""
+
     def __init__(self, client: AsyncClient, timeout: float, pause: float) -> None:
         self._client, self._timeout, self._pause = client, timeout, pause
         self._failures = self._in_flight = self._results = 0
@@ -59,6 +90,10 @@ class Checker:
     @property
     def is_open(self) -> bool:
         return self._failures >= FAILURES_MAX
+
+    @property
+    def has_failed(self) -> bool:
+        return self._failures > 0
 
     @property
     def is_paused(self) -> bool:
@@ -106,12 +141,10 @@ class Checker:
         return await self._long_probe
 
     async def _read_limit(self, fields: dict[str, Any]) -> LimitResult | None:
-        subject, limits = fields["subject"], fields["limits"]
+        dry_run: dict[str, Any] = {**format_dry_run(fields), "cost": 0}
         try:
             # The result does not raise the guess for other subjects, whose floods would then get this limit.
-            return await self._client.limit(
-                subject=subject, limits=limits, cost=0, dry_run=True, timeout=self._long_timeout
-            )
+            return await self._client.limit(**dry_run, timeout=self._long_timeout)
         except RaftallyError as error:
             if not is_outage(error):
                 raise
@@ -119,32 +152,58 @@ class Checker:
             self.has_long_probe_failed, self._stale_at = True, monotonic() + STALE_PAUSES * self._pause
             return None
 
-    async def check(self, fields: dict[str, Any], is_flood: Callable[[], bool]) -> LimitResult | None:
+    def attempt_blocking(self, client: Client, fields: dict[str, Any]) -> BlockingAttempt:
+        """The caller must pass the attempt to `check`, or its result to `note_result`."""
+        start, cpu_before, results_before = monotonic(), time.process_time(), self._results
+        try:
+            return BlockingAttempt(client.limit(**fields, timeout=self._timeout), start, 0, results_before)
+        except RaftallyError as error:
+            # The thread runs late if another one holds the interpreter's lock, or if the process is stopped.
+            stalled = max(time.process_time() - cpu_before, monotonic() - start - self._timeout)
+            return BlockingAttempt(error, start, stalled, results_before)
+
+    def note_result(self, fields: dict[str, Any], result: LimitResult) -> None:
+        # A probe writes nothing, so one failed check after it opens the breaker again.
+        self._failures = min(self._failures, FAILURES_MAX - 1) if "dry_run" in fields else 0
+        self._results, self._blind = self._results + 1, None
+        # In an overload, some checks succeed, and each would let a flood wait for another long probe.
+        self.has_long_probe_failed = self.has_long_probe_failed and self.is_overloaded
+        for limit, verdict in zip(fields.get("limits") or [fields], list_verdicts(result), strict=True):
+            self.largest.note(limit["policy"], verdict)
+
+    async def check(
+        self, fields: dict[str, Any], is_flood: Callable[[], bool], first: BlockingAttempt | None = None
+    ) -> LimitResult | None:
         """Returns None in an outage. If the check may have counted, `fields` gets its idempotency key."""
         self._in_flight += 1
         if self._in_flight == 1:
             self._ticked_at = monotonic()
             self._tick()
         try:
-            return await self._repeat(fields, is_flood)
+            return await self._repeat(fields, is_flood, first)
         finally:
             self._in_flight -= 1
             if self._in_flight == 0 and self._timer is not None:
                 self._timer.cancel()
 
-    async def _repeat(self, fields: dict[str, Any], is_flood: Callable[[], bool]) -> LimitResult | None:
-        results_before, stalled, is_probe = self._results, 0.0, "dry_run" in fields
+    async def _repeat(
+        self, fields: dict[str, Any], is_flood: Callable[[], bool], first: BlockingAttempt | None
+    ) -> LimitResult | None:
+        results_before = first.results_before if first else self._results
+        stalled, is_probe = 0.0, "dry_run" in fields
         usual, was_open = self._usual_timeout, self.is_open
         late_at = monotonic() + PROBE_TIMEOUTS_MAX * usual
         for attempt in range(1, FAILURES_MAX + 1):
-            if not is_probe and self._skip(fields):
+            made = first if attempt == 1 else None
+            if not made and not is_probe and self._skip(fields):
                 break
-            start, stalled_before = monotonic(), self._measure_stalls()
+            start = made.start if made else monotonic()
+            stalled_before = self._measure_stalls() - (made.stalled if made else 0)
             timeout = max(usual, min(attempt * usual + 4 * stalled, EXTENDED_TIMEOUT_SECONDS_MAX))
-            if self.is_open and not is_probe:
+            if self.is_open and not is_probe and not made:
                 self._probe_at = start + timeout + self._pause
             try:
-                result = await self._client.limit(**fields, timeout=timeout)
+                result = made.replay() if made else await self._client.limit(**fields, timeout=timeout)
             except RaftallyError as error:
                 if not is_outage(error):
                     self._failures, self._blind = 0, None
@@ -170,13 +229,7 @@ class Checker:
                 if not is_flood() or error.code in OVERLOAD:
                     break
             else:
-                # A probe writes nothing, so one failed check after it opens the breaker again.
-                self._failures = min(self._failures, FAILURES_MAX - 1) if is_probe else 0
-                self._results, self._blind = self._results + 1, None
-                # In an overload, some checks succeed, and each would let a flood wait for another long probe.
-                self.has_long_probe_failed = self.has_long_probe_failed and self.is_overloaded
-                for limit, verdict in zip(fields["limits"], list_verdicts(result), strict=True):
-                    self.largest.note(limit["policy"], verdict)
+                self.note_result(fields, result)
                 return result
         return None
 
@@ -187,13 +240,13 @@ class Checker:
         if monotonic() > self._stale_at:
             return False
         self._probe_at = monotonic() + self._usual_timeout + self._pause
-        self._client._spawn(self._probe({name: fields[name] for name in ("subject", "cost", "limits")}))
+        self._client._spawn(self._probe(format_dry_run(fields)))
         return True
 
     async def _probe(self, fields: dict[str, Any]) -> None:
         # An error of configuration closes the breaker, and the next check raises it.
         with suppress(Exception):
-            await self.check({**fields, "dry_run": True}, lambda: False)
+            await self.check(fields, lambda: False)
 
     def _measure_stalls(self) -> float:
         return self._stalled + max(0, monotonic() - self._ticked_at - 2 * TICK_SECONDS)

@@ -154,7 +154,8 @@ def copy_response(response: HttpResponseBase, response_class: type) -> Any:
     for name, value in vars(response).items():
         vars(copy)[name] = value.copy() if type(value) in (list, dict, set) else value
     # `set_cookie` changes an existing cookie in place.
-    copy.headers, copy.cookies = ResponseHeaders(response.headers), deepcopy(response.cookies)
+    copy.cookies = deepcopy(response.cookies) if response.cookies else type(response.cookies)()
+    copy.headers = ResponseHeaders(response.headers)
     return copy
 
 

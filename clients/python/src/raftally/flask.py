@@ -88,7 +88,8 @@ def copy_response(original: Response) -> Response:
 
 def add_headers(headers: dict[str, str], response: Response) -> Response:
     response = copy_response(response)
-    response.headers.extend(headers)
+    for name, value in headers.items():
+        response.headers.add(name, value)
     return response
 
 
