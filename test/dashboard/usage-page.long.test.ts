@@ -55,7 +55,7 @@ async function overrideBesideAnotherChange(page: Page, client: RaftallyClient): 
 
 async function showCredit(page: Page, client: RaftallyClient, url: string): Promise<void> {
   // An import can seed a period with a negative value.
-  await client.increment("tokens:globex", { by: -500, per: "week", zone: "Pacific/Auckland" });
+  await client.set("tokens:globex", -500, { per: "week", zone: "Pacific/Auckland" });
   await page.goto(url + limitsAddress("tokens", "globex"));
   await page.locator(".limits-subject").getByText("10,500 left").waitFor();
   expect(await page.locator(".limits-parts span").getAttribute("style")).toBe("width: 0%;");
