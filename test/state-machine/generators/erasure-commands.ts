@@ -23,7 +23,7 @@ export function eraseStep(subject: string, policy?: string, fields: Partial<Eras
   return { kind: "erase", subject, policy, revision: undefined, ...lists, ...fields };
 }
 
-/** Adds what a front end reads before it writes: periods, anchors, and the lists of erasures and new expiries. */
+/** Adds what a front end reads before it writes: periods, anchors, and the lists of erasures, new expiries and rebills. */
 export function resolveOperation(
   table: WorkingSet,
   operation: Operation,
@@ -40,6 +40,12 @@ export function resolveOperation(
     );
     const { grants: _, ...part } = parts.find(({ policy }) => policy === operation.policy) ?? { grants: 0 };
     return { ...operation, ...part };
+  }
+  if (operation.kind === "rebill" && operation.periods.length === 0) {
+    const { policy } = operation;
+    const { counters } = resolveOperation(table, eraseStep("x", policy), time, scan) as Erase;
+    const names = counters.map((key) => key.slice(`${policy}:x:`.length));
+    return { ...operation, periods: names.slice(-3).map((name) => ({ subject: "x", name })) };
   }
   if (operation.kind !== "applyExpiry") return withAnchors(table, operation, time);
   const policy = rules.policy(operation.policy);

@@ -8,6 +8,7 @@ import {
   type Operation,
   type Outcome,
   type Payload,
+  type WorkingSet,
 } from "../../../src/state-machine/index.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 import { withBudgets } from "../model/expiry-trace.ts";
@@ -15,6 +16,7 @@ import { findUtcPeriod } from "../model/naive-calendars.ts";
 import { add, batch, item, WIDE } from "./commands.ts";
 import { resolveOperation } from "./erasure-commands.ts";
 import { check, DAY_MS, putPolicy } from "./limiter-commands.ts";
+import type { MixedEntry } from "./mixed-commands.ts";
 import { DIRECT_SUBJECT, planHistory, putGrant } from "./plan-commands.ts";
 
 export class SlipDrawer {
@@ -107,4 +109,18 @@ export function slipHistory(seed: number, entries: number): (Payload & { items: 
       if (one.kind === "command") drawer.observe(one.outcome);
     return payload;
   });
+}
+
+/** Adds edits of `max`, and rebills of the subject `x`. They need {@link resolveOperation}. */
+export function* withRebills(history: Iterable<MixedEntry>, seed: number, table: WorkingSet): Generator<MixedEntry> {
+  const prng = new Prng(seed + 4_000_000);
+  for (const entry of history) {
+    yield entry;
+    if (prng.chance(0.7)) continue;
+    const policy = prng.pick(["tokens", "brief"]);
+    const edits = [50n, prng.pick([1n, 4n])].map((max) => ({ ...putPolicy(policy, undefined), patch: { max } }));
+    const head = { ...entry, time: table.totals().time, elapsed: 0, script: undefined, resetTo: undefined };
+    for (const operation of [...edits, { kind: "rebill", policy, periods: [], isForced: prng.chance(0.5) } as const])
+      yield { ...head, items: [item(operation)] };
+  }
 }

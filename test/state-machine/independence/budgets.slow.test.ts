@@ -31,6 +31,7 @@ import {
   NEWEST_FORMAT,
 } from "../generators/mixed-commands.ts";
 import { withSafeDefaults } from "../generators/safe-default-commands.ts";
+import { withRebills } from "../generators/slip-commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { memorySubjectKeys } from "../kits/subject-keys.ts";
 import { Coverage } from "./coverage.ts";
@@ -49,6 +50,7 @@ import { counterReads, dryRuns, expiryReads, listKeys, otherReads, runScript } f
 const HISTORIES = 36;
 /** These follow the other histories. */
 const ERASING_HISTORIES = 9;
+const REBILLING_HISTORIES = 9;
 const AMPLE = 1_000_000;
 /** Repeating a command this often, with a budget of 1, clears any backlog of these histories. */
 const ATTEMPTS_MAX = 1_000;
@@ -237,7 +239,8 @@ function compare(seed: number, coverage: Coverage): boolean {
   let at = 0;
   const { table } = pair.prompt;
   const history = withSafeDefaults(mixedHistory(seed, table), seed);
-  for (const entry of seed > HISTORIES ? withErasures(history, new Prng(seed), table) : history) {
+  const later = seed > HISTORIES + ERASING_HISTORIES ? withRebills(history, seed, table) : withErasures(history, new Prng(seed), table);
+  for (const entry of seed > HISTORIES ? later : history) {
     pair.where = `seed ${seed}, entry ${at++}`;
     if (!pair.run(entry)) return false;
   }
@@ -249,7 +252,7 @@ function compare(seed: number, coverage: Coverage): boolean {
 it("random histories of all operations give the same results whether background cleanup lags or keeps up", () => {
   const coverage = new Coverage();
   let complete = 0;
-  const histories = HISTORIES + ERASING_HISTORIES;
+  const histories = HISTORIES + ERASING_HISTORIES + REBILLING_HISTORIES;
   for (let seed = 1; seed <= histories; seed++) if (compare(seed, coverage)) complete++;
   expect(complete).toBeGreaterThan(0.75 * histories);
   const missing = coverage.findMissing([...Object.values(BACKLOGS), "set with expired holds"]);

@@ -12,6 +12,7 @@ import {
   decodeExpiryChanges,
   decodeGrantResult,
   decodePlanResult,
+  decodeRebillResults,
   decodeRuleResult,
   decodeStepResult,
   definitionOf,
@@ -159,6 +160,7 @@ function decodeResult(operation: Operation, encoded: Uint8Array): unknown {
     return decodeRuleResult(operation, encoded);
   if (operation.kind === "erase") return decodeStepResult(encoded);
   if (operation.kind === "applyExpiry") return decodeExpiryChanges(encoded);
+  if (operation.kind === "rebill") return decodeRebillResults(encoded);
   if (operation.kind === "plan") return decodePlanResult(encoded);
   return operation.kind === "grant" ? decodeGrantResult(encoded) : decodeAssignmentResult(encoded);
 }

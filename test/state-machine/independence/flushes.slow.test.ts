@@ -21,6 +21,7 @@ import { item } from "../generators/commands.ts";
 import { resolveOperation, withErasures } from "../generators/erasure-commands.ts";
 import { drawLimits, mixedHistory } from "../generators/mixed-commands.ts";
 import { withSafeDefaults } from "../generators/safe-default-commands.ts";
+import { withRebills } from "../generators/slip-commands.ts";
 import { checkContracts } from "../kits/contracts.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
@@ -30,6 +31,7 @@ import { counterReads, dryRuns, expiryReads, listKeys, otherReads, runScript } f
 const HISTORIES = 36;
 /** These follow the other histories. */
 const ERASING_HISTORIES = 9;
+const REBILLING_HISTORIES = 9;
 
 /** A node that takes each step of a flush at a random time, and sometimes crashes. */
 class Replica {
@@ -129,14 +131,15 @@ function compare(seed: number, coverage: Coverage): void {
     }
   };
   let at = 0;
-  const erases = seed > HISTORIES;
-  const history = withSafeDefaults(mixedHistory(seed, reference, erases ? 0 : prng.pick([0, 0, 8])), seed);
+  const isLater = seed > HISTORIES;
+  const history = withSafeDefaults(mixedHistory(seed, reference, isLater ? 0 : prng.pick([0, 0, 8])), seed);
   const resolve = (one: Item, time = 0): Item => {
-    if (one.kind === "run" || !erases) return one;
+    if (one.kind === "run" || !isLater) return one;
     const operation = resolveOperation(reference, one.command.operation, time, () => reference.subjectKeys());
     return { ...one, command: { ...one.command, operation } };
   };
-  for (const { script, ...drawn } of erases ? withErasures(history, prng, reference) : history) {
+  const later = seed > HISTORIES + ERASING_HISTORIES ? withRebills(history, seed, reference) : withErasures(history, prng, reference);
+  for (const { script, ...drawn } of isLater ? later : history) {
     const payload = { ...drawn, items: drawn.items.map((one) => resolve(one, drawn.time)) };
     where = `seed ${seed}, entry ${at++}`;
     const commands = payload.items.flatMap((one) => (one.kind === "command" ? one.command : []));
@@ -152,7 +155,7 @@ function compare(seed: number, coverage: Coverage): void {
     const after = Math.max(reference.totals().revision - 8, ...replicas.map((one) => one.startRevision));
     const changes = { kind: "changes", after, limit: 100 } as const;
     const queries = [...keys.flatMap(counterReads), ...otherReads(reference, keys), changes];
-    if (erases) queries.push(...expiryReads(reference));
+    if (isLater) queries.push(...expiryReads(reference));
     compareReads(prng.chance(0.5) ? queries : queries.toReversed(), prng.pick([0, 0.05, 0.3]));
   }
   for (const replica of replicas) {
@@ -163,6 +166,6 @@ function compare(seed: number, coverage: Coverage): void {
 
 it("random histories of all operations give the same results whenever rows are flushed or evicted", () => {
   const coverage = new Coverage();
-  for (let seed = 1; seed <= HISTORIES + ERASING_HISTORIES; seed++) compare(seed, coverage);
+  for (let seed = 1; seed <= HISTORIES + ERASING_HISTORIES + REBILLING_HISTORIES; seed++) compare(seed, coverage);
   expect(coverage.findMissing(TABLES.map(({ name }) => `table ${name}`)), "never compared").toEqual([]);
 });
