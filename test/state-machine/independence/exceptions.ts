@@ -191,6 +191,8 @@ export function comparableAnswer(answer: StateAnswer, table: WorkingSet, hasCutT
       .map((one) => ({ ...one, before: decode(one, one.before), after: decode(one, one.after) }));
     return normalize(decoded, ["subjects"]);
   }
+  if (answer.kind === "void" && answer.outcome.kind === "done" && answer.outcome.encoded !== undefined)
+    return normalize(decodeGrantResult(answer.outcome.encoded), []);
   // Until a scheduled change is stored, the earlier plan counts the subject, and a period that it ends has no closing time.
   if (answer.kind === "plans") return normalize(answer, ["subjects"]);
   if (answer.kind === "storedPeriods") return normalize(answer, ["nominalUntil"]);
