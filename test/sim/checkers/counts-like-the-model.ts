@@ -3,6 +3,7 @@
  * product. It is slow, so it runs only at the end of some seeds.
  */
 
+import { defined } from "../../../src/base/index.ts";
 import type { Limits } from "../../../src/state-machine/index.ts";
 import { decodeValid } from "../../state-machine/generators/commands.ts";
 import { type Bare, type BillingCase, bare, NaiveModel } from "../../state-machine/model/naive-model.ts";
@@ -27,6 +28,15 @@ export function countsLikeTheModel(
         // The model removes all expired rows at once. `clockResetsHold` checks when a reset must wait for them.
         const { resetTo, ...payload } = { ...decodeValid(entry.data), trace: reference.traceAt(index) };
         const isReset = found.some((outcome) => outcome.kind === "done" && outcome.reset !== undefined);
+        const rebills = reference
+          .executionsAt(index)
+          .filter(({ command }) => command.operation.kind === "rebill");
+        for (const item of payload.items)
+          if (item.kind === "command" && item.command.operation.kind === "rebill")
+            model.limiter.observe(
+              item.command.operation,
+              defined(rebills.shift(), "sim: each command is executed").outcome,
+            );
         const expected = model.applyPayload(isReset ? { ...payload, resetTo } : payload);
         if (!model.limiter.isExact) return;
         if (canonicalText(found) !== canonicalText(expected)) {
