@@ -127,8 +127,8 @@ it("ifClosed: current bills a late usage event to the current period, and a peri
 
 it("after a decrement of a period's counter by 500, limit() reports more remaining than the limit, with a policy or a plain quota", async () => {
   const { client } = memoryCluster();
-  await client.policies.put("tokens", { max: 1_000, per: "month" });
   await client.increment("tokens:acme", { by: -500, per: "month" });
+  await client.policies.put("tokens", { max: 1_000, per: "month" }, { adopt: true });
   expect(await client.limit({ policy: "tokens", subject: "acme" })).toMatchObject({ remaining: 1_499n });
   for (const cost of [1, 2_000])
     expect(await client.limit("tokens:acme", { max: 1_000, per: "month", cost })).toMatchObject({

@@ -135,9 +135,8 @@ it(
       .getByRole("button", { name: "Rebill…" })
       .click();
     const dialog = page.getByRole("dialog");
-    await dialog.getByText("own plan or override changed").waitFor();
     await dialog.getByRole("checkbox").check();
-    await expectRows(page, "The period before and after", [
+    await expectRows(page, "before and after", [
       ["Now", "900", "0", "0"],
       ["Afterwards", "100", "800", "0"],
     ]);

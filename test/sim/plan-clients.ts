@@ -30,6 +30,8 @@ export class PlanClients {
   readonly #safeDefaults: SafeDefaultDrawer | undefined;
   readonly #webhooks: WebhookDrawer | undefined;
   readonly #slips: SlipDrawer | undefined;
+  /** Shows that the cluster has version 12. A run lasts less than a day, so an earlier check would store the only period. */
+  #hasRebilled = false;
   readonly #jobs: JobDrawer | undefined;
   /** The policies and plans that no response has confirmed yet. */
   readonly #missing: Set<Operation>;
@@ -70,7 +72,8 @@ export class PlanClients {
       for (const one of this.#safeDefaults.draw(this.#time, true)) this.#send(one);
     if (this.#webhooks !== undefined && this.#missing.size === 0 && prng.chance(0.3))
       for (const one of this.#webhooks.draw(this.#time)) this.#send(one);
-    if (this.#missing.size === 0) for (const one of this.#slips?.draw(this.#time) ?? []) this.#send(one);
+    if (this.#missing.size === 0)
+      for (const one of this.#slips?.draw(this.#time, this.#hasRebilled) ?? []) this.#send(one);
     if (this.#jobs !== undefined && this.#missing.size === 0) this.#send(this.#jobs.draw(true));
   }
 
@@ -82,6 +85,7 @@ export class PlanClients {
       this.#drawer.credits.observe(operation, outcome);
       this.#safeDefaults?.observe(outcome);
       this.#slips?.observe(outcome);
+      this.#hasRebilled ||= operation.kind === "rebill";
       this.#jobs?.observe(outcome);
       this.#time = outcome.time ?? this.#time;
     };

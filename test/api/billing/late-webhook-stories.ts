@@ -456,7 +456,11 @@ for (const delivery of ["prompt", "late"]) {
     await payAndCall(customer, "small", async () => {
       call = await use(300, "01-28T10:01");
     });
+    // Later cluster versions refuse the decrement.
+    const { logVersion } = api.service;
+    api.service.logVersion = 11;
     await api.increment(String(call["key"]), { by: -150 });
+    api.service.logVersion = logVersion;
     await pass("01-28T10:05");
     return customer;
   }

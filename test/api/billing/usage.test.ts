@@ -175,8 +175,11 @@ describe("a reservation of quota", () => {
     const bench = await start({ max: 2 ** 53 - 1, per: "month" });
     await bench.reserve("e", 10);
     const value = 8n - 2n ** 63n;
+    // Later cluster versions refuse the decrements.
+    bench.service.logVersion = 11;
     for (const by of [-10n, value])
       await bench.service.write({ operation: { kind: "add", key: "tokens:acme:2030-01", by } });
+    bench.service.logVersion = 12;
     const settle = { policy: "tokens", subject: "acme", event: "e" };
     for (const cost of [1, 0, -1])
       expect(await bench.refusal("POST", "/v1/limit", { ...settle, cost })).toBe("COUNTER_OVERFLOW");

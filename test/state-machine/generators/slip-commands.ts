@@ -37,7 +37,8 @@ export class SlipDrawer {
     this.#keys = [...new Set([...this.#keys, ...keys])].slice(-3);
   }
 
-  draw(time: number): Operation[] {
+  /** @param hasDirectSubject - whether to include the subject that begins with increments. */
+  draw(time: number, hasDirectSubject = true): Operation[] {
     const prng = this.#prng;
     const dice = prng.real();
     const id = `slip${++this.#ids}`;
@@ -45,7 +46,9 @@ export class SlipDrawer {
     // The audit cannot follow a counter that an increment has created again after its expiry.
     const isRecent = (key: string): boolean =>
       !key.startsWith("brief:") || Date.parse(key.slice(-10)) > time - 3 * DAY_MS;
-    const key = prng.pick([today, ...this.#keys.filter(isRecent)]);
+    const keys = [...(hasDirectSubject ? [today] : []), ...this.#keys.filter(isRecent)];
+    if (keys.length === 0) return [];
+    const key = prng.pick(keys);
     const [policy = "", subject = "", name = ""] = key.split(":");
     const by = prng.pick([1n, 2n, 5n, 9n]);
     if (dice < 0.2)
@@ -112,15 +115,25 @@ export function slipHistory(seed: number, entries: number): (Payload & { items: 
 }
 
 /** Adds edits of `max`, and rebills of the subject `x`. They need {@link resolveOperation}. */
-export function* withRebills(history: Iterable<MixedEntry>, seed: number, table: WorkingSet): Generator<MixedEntry> {
+export function* withRebills(
+  history: Iterable<MixedEntry>,
+  seed: number,
+  table: WorkingSet,
+): Generator<MixedEntry> {
   const prng = new Prng(seed + 4_000_000);
   for (const entry of history) {
     yield entry;
     if (prng.chance(0.7)) continue;
     const policy = prng.pick(["tokens", "brief"]);
-    const edits = [50n, prng.pick([1n, 4n])].map((max) => ({ ...putPolicy(policy, undefined), patch: { max } }));
+    const edits = [50n, prng.pick([1n, 4n])].map((max) => ({
+      ...putPolicy(policy, undefined),
+      patch: { max },
+    }));
     const head = { ...entry, time: table.totals().time, elapsed: 0, script: undefined, resetTo: undefined };
-    for (const operation of [...edits, { kind: "rebill", policy, periods: [], isForced: prng.chance(0.5) } as const])
+    for (const operation of [
+      ...edits,
+      { kind: "rebill", policy, periods: [], isForced: prng.chance(0.5) } as const,
+    ])
       yield { ...head, items: [item(operation)] };
   }
 }
