@@ -239,7 +239,10 @@ function compare(seed: number, coverage: Coverage): boolean {
   let at = 0;
   const { table } = pair.prompt;
   const history = withSafeDefaults(mixedHistory(seed, table), seed);
-  const later = seed > HISTORIES + ERASING_HISTORIES ? withRebills(history, seed, table) : withErasures(history, new Prng(seed), table);
+  const later =
+    seed > HISTORIES + ERASING_HISTORIES
+      ? withRebills(history, seed, table)
+      : withErasures(history, new Prng(seed), table);
   for (const entry of seed > HISTORIES ? later : history) {
     pair.where = `seed ${seed}, entry ${at++}`;
     if (!pair.run(entry)) return false;

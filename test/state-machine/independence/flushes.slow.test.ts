@@ -138,7 +138,10 @@ function compare(seed: number, coverage: Coverage): void {
     const operation = resolveOperation(reference, one.command.operation, time, () => reference.subjectKeys());
     return { ...one, command: { ...one.command, operation } };
   };
-  const later = seed > HISTORIES + ERASING_HISTORIES ? withRebills(history, seed, reference) : withErasures(history, prng, reference);
+  const later =
+    seed > HISTORIES + ERASING_HISTORIES
+      ? withRebills(history, seed, reference)
+      : withErasures(history, prng, reference);
   for (const { script, ...drawn } of isLater ? later : history) {
     const payload = { ...drawn, items: drawn.items.map((one) => resolve(one, drawn.time)) };
     where = `seed ${seed}, entry ${at++}`;
@@ -166,6 +169,7 @@ function compare(seed: number, coverage: Coverage): void {
 
 it("random histories of all operations give the same results whenever rows are flushed or evicted", () => {
   const coverage = new Coverage();
-  for (let seed = 1; seed <= HISTORIES + ERASING_HISTORIES + REBILLING_HISTORIES; seed++) compare(seed, coverage);
+  for (let seed = 1; seed <= HISTORIES + ERASING_HISTORIES + REBILLING_HISTORIES; seed++)
+    compare(seed, coverage);
   expect(coverage.findMissing(TABLES.map(({ name }) => `table ${name}`)), "never compared").toEqual([]);
 });
