@@ -3,7 +3,7 @@
 import { durationMs } from "../../base/index.ts";
 import type { Increment } from "../counters/increment.ts";
 import { type Int64, int64 } from "../encoding/checks.ts";
-import { Refused } from "../errors.ts";
+import { RaftallyError, Refused } from "../errors.ts";
 import type { Changed } from "../types.ts";
 import { invalid, type KeyedQuota, type LimitResult } from "./limit.ts";
 
@@ -48,6 +48,28 @@ export async function limitByIncrement(
     const usage = { limit: max, used: value - (held ?? 0n), ...(held && { held }), remaining };
     const times = knownTimes(limit?.expiresAt, quotas[position]);
     return { allowed: false, ...usage, ...times, exceeded: false, retryAfterMs, position };
+  }
+}
+
+/**
+ * An increment keeps its counter's expiry, so a caller would wait for the old window after a deploy has shortened it. If a
+ * refusal shows such a wait, a limit check caps the expiry. Its `max` of 0 keeps it from counting.
+ */
+export async function capWindow(
+  result: LimitResult,
+  quotas: readonly KeyedQuota[],
+  check: (quota: KeyedQuota) => Promise<LimitResult>,
+): Promise<LimitResult> {
+  const { retryAfterMs, windowMs = Infinity, position } = result;
+  if (retryAfterMs <= windowMs || retryAfterMs === Infinity) return result;
+  const { key, window } = quotas[position] as Required<KeyedQuota>;
+  try {
+    const { resetAt, resetAfterMs = retryAfterMs } = await check({ key, max: 0, window, algorithm: "fixed" });
+    return { ...result, ...(resetAt && { resetAt }), retryAfterMs: resetAfterMs };
+  } catch (error) {
+    // The refusal stands, and the next one tries again.
+    if (error instanceof RaftallyError) return result;
+    throw error;
   }
 }
 
