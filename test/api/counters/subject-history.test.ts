@@ -84,3 +84,12 @@ it("tells a token of another subject nothing about the anchor", async () => {
   const refused = await read(other);
   expect([refused.status, await refused.text()]).toEqual([403, expect.not.stringContaining("@07")]);
 });
+
+it("has the counters of the request's anchor if only increments with that anchor have counted", async () => {
+  const api = await CreditBench.start();
+  const period = { per: "month", anchor: "2030-01-05", at: "2030-01-09T00:00:00Z" };
+  await api.ok("POST", "/v1/counters/tokens:acme/increment", { by: 4, ...period });
+  expect(await history(api, "per=month&anchor=2030-01-05&last=1&to=2030-01-10")).toEqual([
+    [expect.stringMatching(/^2030-01@05/), "2030-01-05T00:00:00.000Z", 4],
+  ]);
+});

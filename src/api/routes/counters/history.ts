@@ -66,11 +66,14 @@ const readHistory = route({
     const plain = await readRange(await findRange(service, key, given));
     const owner = await findPolicySubject(service, key);
     const hasPolicyUnit = owner?.policy.settings.unit === given.per;
+    const isEmpty = ({ read }: typeof plain): boolean =>
+      read.answer.values.every((value) => value === undefined);
     // A program may count its own days under the prefix of a monthly policy.
-    if (owner && !hasPolicyUnit && plain.read.answer.values.every((value) => value === undefined))
-      refuseOtherPeriod(owner.policy, given.per);
-    const { range, read } =
+    if (owner && !hasPolicyUnit && isEmpty(plain)) refuseOtherPeriod(owner.policy, given.per);
+    const own =
       owner && hasPolicyUnit ? await readRange(await findSubjectRange(call, service, owner, given)) : plain;
+    // Increments with an anchor that the subject lacks have counters outside its periods.
+    const { range, read } = given.anchor !== undefined && isEmpty(own) && !isEmpty(plain) ? plain : own;
     const { values, held } = read.answer;
     return readResponse(
       call,
