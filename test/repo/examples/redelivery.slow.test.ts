@@ -158,3 +158,13 @@ it("every function of the guides that writes is a handler of this test, or is ex
   expect(names).toContain("handleOrder");
   expect(names.filter((name) => !known.includes(name))).toEqual([]);
 });
+
+it("runJob runs a failed job again, even if its calls count in a second quota", async () => {
+  const cluster = memoryCluster();
+  const { client } = cluster;
+  const delivery = await HANDLERS["runJob after a failed attempt"]?.prepare(cluster);
+  await client.policies.delete("api");
+  await client.policies.put("api", { max: 100, per: "day" });
+  if (typeof delivery === "function") await delivery(client);
+  expect(await client.policies.subject("words", SUBJECT)).toMatchObject({ used: 70n });
+});
