@@ -3,7 +3,7 @@
 #
 #     cd examples/gateways && traefik --configFile=traefik.yaml
 #
-# If a node is on another machine or tokens are required, set RAFTALLY_GATEWAY_TOKEN to a token with the permission `limit`.
+# Except for a local development cluster, set RAFTALLY_GATEWAY_TOKEN to a token with the permission `limit`.
 # docs/how-to/gateways.md explains this file and traefik-routes.yaml.
 
 global:
