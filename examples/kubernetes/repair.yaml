@@ -25,6 +25,10 @@ spec:
         capabilities: { drop: [ALL] }
       volumeMounts:
         - { name: data, mountPath: /data }
+        # To restore from the volume of backup.yaml, uncomment this line and the last two.
+        #- { name: backups, mountPath: /backups, readOnly: true }
   volumes:
     - name: data
       persistentVolumeClaim: { claimName: data-raftally-0 }
+    #- name: backups
+    #  persistentVolumeClaim: { claimName: raftally-backups, readOnly: true }

@@ -38,7 +38,7 @@ const manifest = JSON.parse(read("package.json")) as {
 };
 
 const compose = readCompose();
-const { app, secret: secretService, ...nodes } = compose.services;
+const { app, backup, secret: secretService, ...nodes } = compose.services;
 const all = Object.entries(nodes);
 /** Those that `docker compose up` starts. */
 const services = all.filter(([, { profiles }]) => profiles === undefined);
@@ -231,6 +231,19 @@ describe("docker-compose.yml", () => {
       expect(secret).toBe(first?.secret);
       expect(strayVariables(environmentOf(service))).toEqual([]);
     }
+  });
+
+  it("defines an optional backup schedule that polls every node, and has a volume that the image's user can write", () => {
+    const line = parseCommandLine(backup?.command ?? [], backup ? environmentOf(backup) : {});
+    const { positionals: [folder] = [], values } = line.kind === "run" ? line.parsed : {};
+    const url = services.map(([name, service]) => `http://${name}:${configOf(service).listen.port}`);
+    expect(values).toMatchObject({ url, every: 21_600_000, secretFile: "/secret/secret" });
+    expect(backup).toMatchObject({
+      profiles: ["backup"],
+      volumes: [`backups:${folder}`, "secret:/secret:ro"],
+    });
+    expect(Object.keys(compose.volumes)).toContain("backups");
+    expect(/chown node:node (.+)/.exec(read("Dockerfile"))?.[1]?.split(" ")).toContain(folder);
   });
 
   it("mentions only raftally commands that the CLI's argument parser accepts", () => {

@@ -309,6 +309,31 @@ describe("the lifecycle of a pod", () => {
   });
 });
 
+describe("the backup schedule of examples/kubernetes", () => {
+  const [claim, deployment] = manifestsOf("backup.yaml");
+  const { metadata, spec } = (deployment as StatefulSet).spec.template;
+  const [schedule] = spec.containers;
+
+  it("polls every initial member with the cluster's secret, and writes to its own volume", () => {
+    const env = Object.fromEntries(schedule?.env.map(({ name, value = "" }) => [name, value]) ?? []);
+    const line = parseCommandLine(schedule?.args ?? [], env);
+    const { positionals: [folder] = [], values } = line.kind === "run" ? line.parsed : {};
+    const url = [0, 1, 2].map((ordinal) => `http://${podName(ordinal)}.${peers.metadata.name}:4000`);
+    expect(values).toMatchObject({ url, every: 21_600_000, secretFile: `${SECRETS_MOUNT}/secret` });
+    expect(schedule?.volumeMounts).toMatchObject([{ mountPath: folder }, { mountPath: SECRETS_MOUNT }]);
+    expect(spec.volumes).toEqual([
+      { name: "backups", persistentVolumeClaim: { claimName: claim?.metadata.name } },
+      pod.volumes.find(({ name }) => name === "secrets"),
+    ]);
+  });
+
+  it("has the image and the security settings of the nodes, but not the label that the Services select", () => {
+    expect(schedule).toMatchObject({ image: container.image, securityContext: container.securityContext });
+    expect(spec).toMatchObject({ enableServiceLinks: false, securityContext: pod.securityContext });
+    expect(metadata.labels).not.toMatchObject(clients.spec.selector);
+  });
+});
+
 describe("docs/operations/kubernetes.md", () => {
   const text = readFileSync(`${ROOT}/docs/operations/kubernetes.md`, "utf8");
 
