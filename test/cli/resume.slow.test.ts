@@ -115,7 +115,11 @@ it(
       await operator.usage.record({ policy, subject: "acme", event: "e", at });
     }
     const closeIn = (policy: string, ms: number): Promise<unknown> =>
-      operator.policies.put(policy, { max: 9, per: "day", lateEvents: `${Math.ceil(ms / 1_000)}s` });
+      operator.policies.put(
+        policy,
+        { max: 9, per: "day", lateEvents: `${Math.ceil(ms / 1_000)}s` },
+        { force: true },
+      );
     await closeIn("before", 1_000);
     await closeIn("later", Date.now() - periodEndMs + 3_600_000);
     await closeIn("since", Date.now() - periodEndMs + 20_000);
