@@ -17,6 +17,7 @@ const RESTORED_URL = "http://127.0.0.1:4001";
 const NODE =
   "--data restored --id r1 --cluster-id shop-2 --listen 127.0.0.1:4001 --listen-peer 127.0.0.1:4101";
 const PAID_AT = "2026-01-31T20:00:00Z";
+const BONUS_AT = "2026-01-31T22:00:00Z";
 
 /** The backup has the first two events. */
 const EVENTS = [
@@ -24,12 +25,22 @@ const EVENTS = [
   { event: "e2", subject: "globex", at: "2026-01-31T09:00:00Z", by: 70 },
   { event: "e3", subject: "acme", at: "2026-01-31T21:00:00Z", by: 360 },
   { event: "e4", subject: "globex", at: "2026-01-31T21:00:00Z", by: 250 },
-  { event: "e5", subject: "acme", at: "2026-02-01T09:00:00Z", by: 200 },
+  { event: "e5", subject: "acme", at: "2026-02-01T09:00:00Z", by: 70 },
 ];
 
 async function sendPayments(client: RaftallyClient): Promise<void> {
   await client.subjects.update("globex", { plan: "pro", anchor: PAID_AT, asOf: PAID_AT });
   await client.grants.put("tokens", "acme", "order-7", { amount: 500, asOf: PAID_AT });
+}
+
+/** This grant expires before the first, so it would pay for the usage of January if it were sent before that usage. */
+async function sendBonus(client: RaftallyClient): Promise<void> {
+  await client.grants.put("tokens", "acme", "bonus", { amount: 30, asOf: BONUS_AT, expires: "400d" });
+}
+
+async function readCredit(client: RaftallyClient): Promise<Record<string, bigint>> {
+  const grants = await client.grants.list("tokens", "acme");
+  return Object.fromEntries(grants.map(({ id, remaining }) => [id, remaining]));
 }
 
 async function readInvoices(client: RaftallyClient) {
@@ -46,8 +57,8 @@ async function run(scene: Scene, script: string): Promise<void> {
   expect(exitCode, all).toBe(0);
 }
 
-/** Writes counts.backup before the payments, and returns the invoices that the cluster would have written. */
-async function runLostCluster(scene: Scene): ReturnType<typeof readInvoices> {
+/** Writes counts.backup before the payments, and returns the invoices and the credit that the cluster would have had. */
+async function runLostCluster(scene: Scene) {
   const node = await startTestNode({ now: "2026-01-31T08:00:00Z" });
   onTestFinished(() => node.stop());
   const client = new RaftallyClient({ urls: [node.url], token: node.token, timeoutMs: 60_000 });
@@ -63,9 +74,12 @@ async function runLostCluster(scene: Scene): ReturnType<typeof readInvoices> {
   await run(scene, `RAFTALLY_URL=${node.url} RAFTALLY_TOKEN=${node.token} raftally backup counts.backup`);
   await node.advance(new Date(PAID_AT));
   await sendPayments(client);
-  await record(EVENTS.slice(2));
+  await record(EVENTS.slice(2, 4));
+  await node.advance(new Date(BONUS_AT));
+  await sendBonus(client);
+  await record(EVENTS.slice(4));
   await node.advance(new Date("2026-03-10T00:00:00Z"));
-  return await readInvoices(client);
+  return { invoices: await readInvoices(client), credit: await readCredit(client) };
 }
 
 /** Starts the restored node with its clock at `time`, and returns a function that stops it. */
@@ -84,14 +98,15 @@ async function serveAt(scene: Scene, time: string): Promise<() => Promise<void>>
   };
 }
 
-it("a cluster that is restored and repaired within lateEvents of a month's end writes the lost cluster's invoices", {
+it("a cluster that is restored and repaired within lateEvents of a month's end has the lost cluster's invoices and credit", {
   timeout: 180_000,
 }, async () => {
   const scene = await Scene.open(1);
   const lost = await runLostCluster(scene);
-  expect(lost.map(({ subject, amounts }) => [subject, ...amounts])).toEqual([
+  expect(lost.credit).toEqual({ "order-7": 100n, bonus: 20n });
+  expect(lost.invoices.map(({ subject, amounts }) => [subject, ...amounts])).toEqual([
     ["acme", 460, 60, 400, 0],
-    ["acme", 200, 60, 100, 40],
+    ["acme", 70, 60, 10, 0],
     ["globex", 70, 60, 0, 10],
     ["globex", 250, 200, 0, 50],
   ]);
@@ -100,18 +115,23 @@ it("a cluster that is restored and repaired within lateEvents of a month's end w
   const stop = await serveAt(scene, "2026-02-02T12:00:00Z");
   const urls = [scene.here(RESTORED_URL)];
   const client = new RaftallyClient({ urls, token: operatorToken(SECRET), timeoutMs: 60_000 });
+  const asOperator = `export RAFTALLY_SECRET='${SECRET}' RAFTALLY_URL=${RESTORED_URL}`;
+  const importEvents = async (events: typeof EVENTS): Promise<void> => {
+    const rows = events.map(({ event, subject, at, by }) => `${event},${subject},${at},${by}\n`);
+    writeFileSync(
+      join(scene.directory, "events.csv"),
+      `event_id,customer,timestamp,tokens\n${rows.join("")}`,
+    );
+    await run(scene, `${asOperator}\n${findBlock(PAGE, "--usage")}`);
+  };
   await sendPayments(client);
-  const rows = EVENTS.map(({ event, subject, at, by }) => `${event},${subject},${at},${by}\n`);
-  writeFileSync(join(scene.directory, "events.csv"), `event_id,customer,timestamp,tokens\n${rows.join("")}`);
-  await run(
-    scene,
-    `export RAFTALLY_SECRET='${SECRET}' RAFTALLY_URL=${RESTORED_URL}
-    ${findBlock(PAGE, "--usage")}
-    ${findBlock(PAGE, "raftally resume")}`,
-  );
+  await importEvents(EVENTS.slice(0, 4));
+  await sendBonus(client);
+  await importEvents(EVENTS);
+  await run(scene, `${asOperator}\n${findBlock(PAGE, "raftally resume")}`);
 
   await stop();
   await serveAt(scene, "2026-03-10T00:00:00Z");
   await client.increment("tick");
-  expect(await readInvoices(client)).toEqual(lost);
+  expect({ invoices: await readInvoices(client), credit: await readCredit(client) }).toEqual(lost);
 });
