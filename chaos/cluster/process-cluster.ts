@@ -60,7 +60,7 @@ export class ProcessCluster implements Target {
   readonly #foreignNodes: Map<string, ForeignNode> = new Map();
   /** Nodes that were removed from the cluster. */
   readonly #removed: RedisNode[] = [];
-  readonly #clusterId: string;
+  #clusterId: string;
   readonly #processes: Map<string, NodeProcess> = new Map();
   /** Every process that was started. */
   readonly #started: { readonly id: string; readonly process: NodeProcess }[] = [];
@@ -325,6 +325,18 @@ export class ProcessCluster implements Target {
     const node = await this.#allocate(id);
     await this.startNode(id);
     return node;
+  }
+
+  /** Replaces the nodes, none of which may run, by the node `id` of a new cluster that is restored from `source`. */
+  async restore(source: string, id: string): Promise<void> {
+    for (const old of [...this.#nodes]) this.forget(old.id);
+    this.#clusterId += "-restored";
+    this.#foreignNodes.set(id, { clusterId: this.#clusterId, data: join(this.directory, id) });
+    const node = await this.#allocate(id);
+    // The nodes have no secret, and so no operator who could end a pause.
+    await this.run("restore", source, ...this.args(id).slice(1), "--resume");
+    this.#nodes.push(node);
+    await this.startNode(id);
   }
 
   /** The status of every node that answers. */

@@ -89,6 +89,7 @@ const FAULT_TEXTS: Readonly<Record<string, string>> = {
   "replace-node": "replaced a node",
   "change-members": "changed the members",
   "back-up": "took and restored a backup",
+  disaster: "destroyed all nodes and their disks",
   transfer: "transferred leadership",
   download: "downloaded a backup",
   browse: "opened the dashboard and the manual",

@@ -7,6 +7,7 @@ import { BAD_NETWORK_SCENARIO } from "./bad-network.ts";
 import { changeMembers } from "./change-members.ts";
 import { CLOCK_SCENARIO } from "./clock-jump.ts";
 import { DEGRADED_NODE_SCENARIOS } from "./degraded-node.ts";
+import { DISASTER_SCENARIO } from "./disaster.ts";
 import { DISK_AND_CRASH_SCENARIOS } from "./disks-and-crashes.ts";
 import { EXPIRY_SCENARIO } from "./expiry.ts";
 import { HICCUPS_SCENARIOS } from "./hiccups.ts";
@@ -134,6 +135,7 @@ export const SCENARIOS: readonly Scenario[] = [
       return { cluster, run: (harness) => backUp(cluster, harness) };
     },
   },
+  DISASTER_SCENARIO,
   ...MAINTENANCE_SCENARIOS,
   ...HICCUPS_SCENARIOS,
   BAD_NETWORK_SCENARIO,

@@ -113,7 +113,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
   },
   "src/store": {
     tests: ["node/*", "e2e/*", "cli/saving"],
-    commands: [FUZZ, ...chaos("kill-all", "power-loss", "back-up")],
+    commands: [FUZZ, ...chaos("kill-all", "power-loss", "back-up", "disaster")],
   },
   "src/cli/survey": { tests: ["cli/doctor*", "cli/local/*"] },
   "src/cli/serve/supervisor": { tests: [...PACKAGES, "testing/*"] },

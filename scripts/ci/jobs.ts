@@ -37,6 +37,7 @@ export const MORE_CHAOS: readonly Job[] = chaos(
   "change-members",
   "leak",
   "back-up",
+  "disaster",
   "midnight",
   "overload",
   "slow-syncs",
