@@ -33,6 +33,7 @@ function commandLines(): readonly string[] {
 /** As a shell would hand it over: without comments, operators, redirections, and what the reader has to fill in. */
 function wordsOf(line: string): readonly string[] {
   const whole = line
+    .replace(/\$\(\([^)]*\)\)/g, "1")
     .replace(/\$\([^)]*\)|"\$\w+"|(?<=--reason )"[^"]*"/g, "x")
     .replace(/ +(?:#|&&|\|\| |[|>] ).*$/, "")
     .replace("--members …", "")

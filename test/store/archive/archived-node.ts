@@ -19,7 +19,7 @@ import { form } from "../formed-directory.ts";
 import { newDirectory } from "../sparse-node.ts";
 import { chainEntries, command } from "./sample-log.ts";
 
-export const HIT: Operation = { kind: "add", key: "hits", by: 1n };
+const HIT: Operation = { kind: "add", key: "hits", by: 1n };
 
 export class ArchivedNode {
   readonly folder: string;
