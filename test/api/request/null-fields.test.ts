@@ -59,7 +59,7 @@ const CASES = OPERATIONS.flatMap(({ method, path, body }) => {
   const isPatch = method === "PATCH" && !/^\/v1\/(?:cluster|webhooks)\//.test(path);
   // These describe the change itself, and a scheduled change is replaced as a whole.
   const isOption = ({ field, absent }: Pair) =>
-    ["newPeriod", "asOf"].includes(field) || "next" in Object(absent);
+    ["newPeriod", "asOf", "force"].includes(field) || "next" in Object(absent);
   const isKept = ({ field }: Pair) =>
     method === "PUT" && path.startsWith("/v1/policies/") && KEPT_FIELDS.some((name) => name === field);
   return pairs(plain).map((pair) => ({
