@@ -133,6 +133,14 @@ describe.for([
     expect(await api.grants()).toMatchObject([{ remaining: 50 }]);
   });
 
+  it("keeps the credit that it has spent when a check stores it", async () => {
+    const api = await CreditBench.start({ zone, lateEvents: "3d" });
+    await api.grant("pack", 50);
+    await api.increment(KEY, { by: 130 });
+    expect(await api.check(15)).toMatchObject({ allowed: true, remaining: 5 });
+    expect(await api.usage()).toMatchObject([{ start, end, included: 100, granted: 45, overage: 0 }]);
+  });
+
   it("takes no check of the next period, and keeps overage from around its end", async () => {
     const api = await startOverage();
     for (const ms of [-1, 1]) {
