@@ -149,7 +149,7 @@ async function timeRestore(
 async function measure(program: string, load: Load, directory: string, signal: AbortSignal) {
   const node = nodeFlags(program);
   const run = (...argv: string[]): Running => startProgram(argv, { executable: program, node });
-  const cluster = await ProcessCluster.start({ flags: ["--new-cluster"], launch: () => ({ program, node }) });
+  const cluster = await ProcessCluster.start({ launch: () => ({ program, node }) });
   const folder = join(directory, "backups");
   const schedule = run("backup", folder, "--every", "6h", "--url", cluster.urls.join(","));
   try {
