@@ -31,13 +31,16 @@ export function needsOperator({ tag, id, method, path }: RouteOperation): boolea
 /** A request as the document has it. */
 export function requestOf(operation: RouteOperation, example?: unknown): Sent {
   const path = operation.path.replaceAll(/:([a-z]+)/g, (_, name: string) =>
-    exampleOf(operation, "path", name),
+    name === "policy" && ["readWriteOff", "rebillSubject"].includes(operation.id)
+      ? "tokens"
+      : exampleOf(operation, "path", name),
   );
   // A query needs `expression` or `key`, so the document marks neither as required.
   const needed = operation.parameters.filter(
     (parameter) => parameter.in === "query" && (parameter.required || parameter.name === "expression"),
   );
   const query = needed.map(({ name }) => `${name}=${exampleOf(operation, "query", name)}`);
+  if (operation.id === "readWriteOff") query.push("max=5");
   const [first] = Object.values(operation.body?.examples ?? {});
   const body = operation.body === undefined ? undefined : JSON.stringify(example ?? first);
   const type = body === undefined ? {} : { "Content-Type": "application/json" };

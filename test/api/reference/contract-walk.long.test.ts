@@ -498,6 +498,8 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   "GET /subjects 304": "page.test.ts",
   "GET /subjects 404": "node/access/digest.slow.test.ts",
   "GET /subjects 429": "the limit holds for every route alike",
+  "POST /v1/policies/{policy}/subjects/{subject}/rebill 404 with idempotency-replayed":
+    "the route takes no idempotency key",
   "GET /v1/subjects 422": "reading-many.test.ts",
   "GET /operations 404": "node/access/digest.slow.test.ts",
   "GET /counters 429": "the limit holds for every route alike",
