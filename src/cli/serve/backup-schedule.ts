@@ -92,7 +92,7 @@ export class BackupSchedule {
       onFinished: () => void this.#shipper?.ship(),
     });
     const lastAt = past.at(-1)?.createdAt;
-    this.#follower.copiedUntil = history.backup && lastAt;
+    if (history.backup !== undefined && lastAt !== undefined) this.#follower.recordBackupTime(lastAt);
     const waitMs = Math.max(0, (lastAt ?? Number.NEGATIVE_INFINITY) + everyMs - Date.now());
     this.#timer = new BackupTimer(everyMs, performance.now() + waitMs);
   }
@@ -202,7 +202,7 @@ export class BackupSchedule {
       }
       publishFile(part, file);
       this.#history.addBackup(backup);
-      follower.copiedUntil = Math.max(follower.copiedUntil ?? 0, time);
+      follower.recordBackupTime(time);
       printManifest(backup, file, { json: reload().values.json, terminal });
       await recordBackup(source, backup, terminal);
       return { backup, file };

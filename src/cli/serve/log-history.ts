@@ -43,6 +43,8 @@ export class LogHistory {
   #position: Position | undefined;
   /** The log is complete from this index to the position. */
   #stretchStart = 0;
+  /** The current cluster's log up to this index was deleted. */
+  #droppedThrough = 0;
   /** The position of the current cluster's latest backup. */
   #backup: Position | undefined;
   /** The clusters that the directory has followed before a restore. */
@@ -78,6 +80,11 @@ export class LogHistory {
   /** Whether the log that is being copied is useless, because no backup leads to it. */
   get needsBackup(): boolean {
     return this.#position !== undefined && (this.#backup?.index ?? -1) < this.#stretchStart;
+  }
+
+  /** Whether the log after the latest backup was deleted to make room for the next backup. */
+  get hasDroppedRecentLog(): boolean {
+    return this.#backup !== undefined && this.#backup.index < this.#droppedThrough;
   }
 
   #isCurrent(origin: Origin): boolean {
@@ -126,6 +133,7 @@ export class LogHistory {
     if (this.#position !== undefined && !this.#isCurrent(start)) {
       this.#former.push(this.#position);
       this.#backup = undefined;
+      this.#droppedThrough = 0;
     }
     this.#position = start;
     this.#stretchStart = start.index;
@@ -140,5 +148,6 @@ export class LogHistory {
   /** Records that the files up to `index` were deleted. */
   dropLog(index: number): void {
     this.#stretchStart = Math.max(this.#stretchStart, index);
+    this.#droppedThrough = Math.max(this.#droppedThrough, index);
   }
 }

@@ -93,6 +93,20 @@ describe("the follower of a cluster's log", () => {
     ]);
   });
 
+  it("reports the time of the last backup while the log after it is deleted for lack of room", async () => {
+    const { history, follower, pollBoth } = await startFollower();
+    follower.recordBackupTime(HOUR_MS);
+    await pollBoth(page(11, { entries: ENTRIES, time: 6 * HOUR_MS }));
+    history.dropLog(10);
+    expect(follower.copiedUntil).toBe(6 * HOUR_MS);
+    history.dropLog(11);
+    await pollBoth(page(12, { entries: ENTRIES, time: 7 * HOUR_MS }));
+    expect(follower.copiedUntil).toBe(HOUR_MS);
+    history.addBackup(manifest(12));
+    await pollBoth(page(13, { entries: ENTRIES, time: 8 * HOUR_MS }));
+    expect(follower.copiedUntil).toBe(8 * HOUR_MS);
+  });
+
   it("has no gap while one node has the entries, and reports no progress after a gap until there is a backup", async () => {
     const { history, follower, poll, pollBoth, listRanges } = await startFollower();
     const gone = page(50, { status: "gone", time: 2 * HOUR_MS });
