@@ -51,6 +51,6 @@ function* readLines(key: string, limit: number): Reads<readonly bigint[] | undef
     const read = yield* readStep(query, "linearizable");
     if (!("answer" in read)) return undefined;
     lines.push(...read.answer.events.map(({ by }) => by));
-    if (read.answer.next === undefined) return lines;
+    if (!read.answer.more) return lines;
   }
 }

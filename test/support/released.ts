@@ -65,6 +65,7 @@ export function checkOutRelease(commit: string): string {
   const wanted = [
     "bin",
     "src",
+    "chaos/cluster/checkout.ts",
     "clients/python",
     "package.json",
     "tsconfig.base.json",

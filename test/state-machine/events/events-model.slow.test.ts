@@ -31,7 +31,7 @@ function readAll(table: WorkingSet, key: string, isNewestFirst: boolean): Listed
     const after = events.at(-1)?.position;
     const page = readStatement(table, { kind: "statement", key, after, isNewestFirst, limit: 2 });
     events.push(...page.events);
-    more = page.next !== undefined;
+    more = page.more;
   }
   return events;
 }
