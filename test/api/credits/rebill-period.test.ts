@@ -100,6 +100,18 @@ describe("after a max that was too high", () => {
     expect(await api.refusal("POST", `${REBILL}?plan=por`)).toBe("PLAN_NOT_FOUND");
   });
 
+  it("a rebill repairs a limit that was added to a plan by mistake, and removed again", async () => {
+    const api = await RebillBench.start();
+    await api.put("seats", { max: 5, per: "month" });
+    const limits = { seats: { max: 10 } };
+    await api.change("PUT", "/v1/plans/pro", { limits });
+    await api.assign("pro");
+    await api.record("first", 160);
+    await api.change("PUT", "/v1/plans/pro", { limits: { ...limits, tokens: { max: 1_000 } } });
+    await api.change("PUT", "/v1/plans/pro", { limits });
+    expect(await api.rebill()).toMatchObject([{ after: { included: 100, overage: 60 } }]);
+  });
+
   it("at repairs a period that has ended, but is open", async () => {
     const api = await RebillBench.start();
     await api.record("first", 160);
@@ -255,6 +267,25 @@ describe("a change of plan", () => {
     expect(await api.assign(null)).toEqual([]);
     expect(await api.rebill()).toEqual([]);
   });
+
+  it.for([false, true])(
+    "away from a larger plan keeps that plan's usage included after the plan is deleted (backdated: %s)",
+    async (isBackdated) => {
+      const api = await RebillBench.start();
+      await api.setPlan("legacy", 5_000);
+      await api.setPlan("pro", 1_000);
+      await api.change("PATCH", "/v1/subjects/acme", { plan: "legacy", asOf: "2029-12-01T00:00:00Z" });
+      await api.record("first", 3_000);
+      const asOf = isBackdated ? "2029-12-20T00:00:00Z" : undefined;
+      await api.change("PATCH", "/v1/subjects/acme", { plan: "pro", asOf });
+      const row = await api.row();
+      await api.change("DELETE", "/v1/plans/legacy");
+      expect((await api.row())?.["aboveLimit"]).toBe(row?.["aboveLimit"]);
+      for (const max of [10_000, 1_000]) await api.setPlan("pro", max);
+      expect(await api.rebill("?plan=pro")).toMatchObject([{ leftOut: { reason: "ownChange" } }]);
+      expect(await api.row()).toMatchObject({ included: 3_000, overage: 0 });
+    },
+  );
 });
 
 it("a forced rebill bills what a voided grant has paid, even below the draw of another grant", async () => {
