@@ -1,5 +1,6 @@
 /** Compares the encoder, the decoder and the fingerprints with those of the releases since 0.2.0, on extreme values. */
 
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import fc from "fast-check";
 import { describe, expect, it, type TestContext } from "vitest";
@@ -281,7 +282,10 @@ describe.each(rangeEnds(releasesSince(RELEASE_0_4)))("release $version", (releas
     requires(context, "history");
     const checkout = checkOutRelease(release.commit);
     const folder = join(checkout, "src", stateMachineFolder(checkout));
+    // From 2.0.0 on, only the tests encode single operations.
+    const kit = join(checkout, "test/state-machine/kits/operation-bytes.ts");
     return {
+      ...(existsSync(kit) && (await import(kit))),
       ...(await import(join(folder, "index.ts"))),
       ...(await import(join(folder, "operations/all.ts"))),
     };
