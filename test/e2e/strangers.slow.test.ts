@@ -50,7 +50,7 @@ async function seed(cluster: ProcessCluster): Promise<void> {
 }
 
 /** The digest covers every row, including policies, tokens and settings. */
-async function readState(cluster: ProcessCluster): Promise<unknown> {
+async function readState(cluster: ProcessCluster): Promise<Record<string, unknown>> {
   const { digest, revision, term, configuration } = (
     await sendOnce(cluster.node("n1").url, "GET /v1/cluster")
   ).body;
@@ -112,10 +112,13 @@ it("a stranger gets only what its token permits from every route and Redis comma
   await seed(cluster);
   const { token: reader } = await operator(cluster).createToken("reader", { read: [""] });
   await expectAllListed(cluster.node("n1").url);
-  const before = await readState(cluster);
+  let before = await readState(cluster);
 
   for (const node of cluster.nodes) {
     const revoked = await expectRevocation(cluster, node.id);
+    // The history of changes has recorded the operator's token and its revocation, so only the digest may differ.
+    const { digest } = await readState(cluster);
+    before = { ...before, digest };
     for (const token of [undefined, revoked]) {
       const { statuses, text } = await sendEveryRoute(node.url, token, PUBLIC_ROUTES);
       // Without a token, the list of permissions is empty.
@@ -131,6 +134,7 @@ it("a stranger gets only what its token permits from every route and Redis comma
     const other = `${node.url}/readyz?verbose&node=${IDS.find((id) => id !== node.id)}`;
     expect((await fetch(other)).status).toBe(401);
     expect((await fetch(other, { headers: { Authorization: `Bearer ${reader}` } })).status).toBe(200);
+    expect(await readState(cluster)).toEqual(before);
   }
 
   const { statuses, text } = await sendEveryRoute(cluster.node("n2").url, undefined, Object.keys(AS_READER));
