@@ -1,4 +1,4 @@
-/** What the server, the clients and the dashboard share about the history of changes. */
+/** The definitions of the history of changes that the server, the clients and the dashboard share. */
 
 /** A stored record has the position of its kind, so only append to this list. */
 export const CHANGE_KINDS = [

@@ -1,4 +1,4 @@
-/** What a backup schedule tells the cluster, for the alerts, the doctor and the dashboard. */
+/** A backup schedule's reports to the cluster, for the alerts, the doctor and the dashboard. */
 
 import { BadResponse, type LogReport, NodeClient } from "../../client/index.ts";
 import type { Terminal } from "../shared/index.ts";

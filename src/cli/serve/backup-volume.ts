@@ -47,7 +47,7 @@ async function sumSizes(files: readonly StoredFile[]): Promise<number> {
 /** An unknown figure is NaN, which fails every comparison. Nothing is then deleted or refused. */
 export class BackupVolume {
   readonly #options: VolumeOptions;
-  /** What each node on this volume needs free: its reserve, and the copies of a backup. */
+  /** The free space that each node on this volume needs: its reserve, and the copies of a backup. */
   readonly #neighbors: Map<string, number> = new Map();
   #stateBytes = 0;
   /** The log from this index on is deleted only to make room for a backup, because a restore or the next self-test needs it. */

@@ -1,4 +1,4 @@
-/** What `restore`, `export` and `dev` print while they read a schedule's directory. */
+/** The messages that `restore`, `export` and `dev` print while they read a schedule's directory. */
 
 import { countOf } from "../../base/index.ts";
 import type { Point, SourceListener } from "../../node/index.ts";

@@ -14,30 +14,35 @@ const { Plan, Assignment } = PLAN_SCHEMAS;
 /** One schema for all kinds, because the generated clients have no unions. */
 const values = z.object({
   ...fields("policy"),
-  limits: Plan.shape.limits.describe("Of a plan, by the name of the policy").optional(),
+  limits: Plan.shape.limits.describe("A plan's limits, by the name of the policy").optional(),
   plan: Assignment.shape.plan,
   next: Assignment.shape.next,
   ...grant.partial().shape,
   used: bigInteger
-    .describe("Of a reset: the usage that counts. Of a grant: the usage that it has paid for")
+    .describe("The usage that counts before or after a reset, or that a grant has paid for")
     .optional(),
-  expiresAt: z.iso.datetime().describe("Of a grant or a token").optional(),
-  blockedUntil: z.iso.datetime().describe("Of a reset").optional(),
-  forced: z.boolean().describe("Of an erasure").optional(),
+  expiresAt: z.iso.datetime().describe("When a grant or a token expires").optional(),
+  blockedUntil: z.iso
+    .datetime()
+    .describe("The end of the subject's block, before or after a reset")
+    .optional(),
+  forced: z.boolean().describe("Whether an erasure had `force`").optional(),
   updated: whole.describe("The number of periods that have got the policy's expiry").optional(),
   removed: whole.describe("The number of periods that the policy's expiry has removed").optional(),
-  included: bigInteger.describe("Of a rebilled period, like `granted` and `overage`").optional(),
+  included: bigInteger
+    .describe("The included usage of a rebilled period, beside `granted` and `overage`")
+    .optional(),
   granted: bigInteger.optional(),
   overage: bigInteger.optional(),
   may: permissions.optional(),
-  tenant: z.string().describe("Of a token").optional(),
+  tenant: z.string().describe("A token's tenant").optional(),
   rateLimit: rateLimit.optional(),
-  host: z.string().describe("Of a webhook's URL, whose other parts can be secrets").optional(),
+  host: z.string().describe("The host of a webhook's URL, whose other parts can be secrets").optional(),
   urlChanged: z
     .boolean()
     .describe("Only in `after`: true if any part of a webhook's URL has changed")
     .optional(),
-  concurrency: whole.describe("Of a webhook").optional(),
+  concurrency: whole.describe("The most closed periods that a webhook posts at once").optional(),
   retries: whole.describe("How often a webhook was told to send its parked messages").optional(),
   previousSecretUntil: z.iso.datetime().describe("When a webhook's replaced secret stops signing").optional(),
 });
@@ -56,7 +61,7 @@ const change = z.object({
     .describe("Absent from a finished erasure, and from changes of no single subject")
     .optional(),
   shortened: periodOwner.shortened,
-  name: z.string().describe("Of a plan, a token, a webhook or a rebilled period").optional(),
+  name: z.string().describe("The name of the plan, token, webhook or rebilled period").optional(),
   before: values.nullable(),
   after: values.nullable(),
   asOf: z.iso.datetime().describe("The time from which a dated assignment applies").optional(),

@@ -26,7 +26,7 @@ const RECORDS_PER_READ_MAX = 200;
 const EXAMINED_MAX = 2_000;
 
 const OPERATOR_KINDS: readonly ChangeKind[] = ["token", "access", "webhook", "databases", "resume"];
-/** These changes alter the limits of many subjects, so each subject's history includes them. */
+/** Changes of policies and plans alter the limits of many subjects, so each subject's history includes them. */
 const SHARED_KINDS: readonly ChangeKind[] = ["policy", "plan"];
 /** No record of these kinds has a subject, so their indexes are complete. */
 const INDEXED_KINDS: readonly ChangeKind[] = [...SHARED_KINDS, ...OPERATOR_KINDS, "appliedExpiry"];
