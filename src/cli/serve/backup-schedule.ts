@@ -23,9 +23,9 @@ import {
 } from "../shared/index.ts";
 import type { Retention } from "./backup-pruning.ts";
 import { announce, raiseAlert, reportLog } from "./backup-reports.ts";
-import { testReplay, testRestore } from "./backup-self-test.ts";
 import { checkBackupSpace } from "./backup-space.ts";
 import { BackupTimer } from "./backup-timer.ts";
+import { testReplay, testRestore } from "./backup-verification.ts";
 import { BackupVolume } from "./backup-volume.ts";
 import { LogFollower, STRANGER_REASONS, type Stranger } from "./log-follower.ts";
 import { LogHistory } from "./log-history.ts";

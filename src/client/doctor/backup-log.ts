@@ -50,38 +50,36 @@ export function backupLogFindings({
   selfTestFailed,
 }: BackupLog): Finding[] {
   const findings: Finding[] = [];
-  const warn = (code: string, what: string, todo: string): void =>
+  const warn = (finding: Pick<Finding, "code" | "what" | "todo">): void =>
     void findings.push({
-      code,
+      ...finding,
       severity: "warning",
       about: "the cluster",
-      what,
-      todo,
       section: "Back up and restore",
     });
   if (lagMs > LAG_MS_MAX)
-    warn(
-      "backup-log-behind",
-      `The log is not being copied, so a restore would lose up to ${formatLoss(lagMs)} of writes.`,
-      "Check that raftally backup --every is running, and read its output. If you have stopped it permanently, run raftally backup --end-schedule.",
-    );
+    warn({
+      code: "backup-log-behind",
+      what: `The log is not being copied, so a restore would lose up to ${formatLoss(lagMs)} of writes.`,
+      todo: "Check that raftally backup --every is running, and read its output. If you have stopped it permanently, run raftally backup --end-schedule.",
+    });
   else if (shippedLagMs > LAG_MS_MAX)
-    warn(
-      "backup-log-behind",
-      `The copy of --then-log lacks the last ${formatLoss(shippedLagMs)} of the log.`,
-      "Read the output of raftally backup --every, and fix the --then-log command.",
-    );
+    warn({
+      code: "backup-log-behind",
+      what: `The copy of --then-log lacks the last ${formatLoss(shippedLagMs)} of the log.`,
+      todo: "Read the output of raftally backup --every, and fix the --then-log command.",
+    });
   if (selfTestFailed === true)
-    warn(
-      "backup-self-test-failed",
-      "The previous backup and the log could not be replayed into the last backup, so the schedule prunes nothing.",
-      "Read the output of raftally backup --every, and check the disk of its directory.",
-    );
+    warn({
+      code: "backup-self-test-failed",
+      what: "The previous backup and the log could not be replayed into the last backup, so the schedule prunes nothing.",
+      todo: "Read the output of raftally backup --every, and check the disk of its directory.",
+    });
   if (selfTestMs > SELF_TEST_MS_MAX)
-    warn(
-      "backup-replay-slow",
-      `Replaying the log between two backups took ${formatTimeSpan(selfTestMs)}. A restore can take as long.`,
-      "Shorten --every, and raise --keep to cover the same days.",
-    );
+    warn({
+      code: "backup-replay-slow",
+      what: `Replaying the log between two backups took ${formatTimeSpan(selfTestMs)}. A restore can take as long.`,
+      todo: "Shorten --every, and raise --keep to cover the same days.",
+    });
   return findings;
 }
