@@ -6,6 +6,7 @@ import { Delivery, type PostFailure, parseWebhooks } from "../../../src/node/ser
 import { memoryCluster } from "../../client/memory-cluster.ts";
 
 const ACCEPT_MS = 100;
+const GIVE_UP_MS = 120_000;
 const TOO_MANY = { reason: "HTTP 429", status: 429, retryAfterMs: 5_000 };
 
 interface Arrival {
@@ -50,7 +51,7 @@ async function deliver(
     wallClock: () => service.time,
   }).run();
   let step = steps.next();
-  while (step.done !== true && accepted.size < invoices) {
+  while (step.done !== true && accepted.size < invoices && nowMs < GIVE_UP_MS) {
     const { value } = step;
     if (value.kind === "wait") nowMs += value.ms;
     if (value.kind === "post") {
@@ -73,6 +74,7 @@ async function deliver(
     else if (value.kind === "write") step = steps.next(await service.write(value.command));
     else step = steps.next();
   }
+  expect(accepted.size).toBe(invoices);
   return { totalMs: nowMs, arrivals };
 }
 
