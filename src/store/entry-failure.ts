@@ -32,7 +32,7 @@ export class EntryFailure extends Error {
       : "Run";
     super(
       `log ${describeFailure(details)}. ${advice} \`raftally doctor --data\` on this node's directory, and see ` +
-        '"Skip a log entry" in docs/operations.md.',
+        '"Skip a log entry" in docs/operations/recovery.md.',
       cause === undefined ? {} : { cause },
     );
     this.details = details;

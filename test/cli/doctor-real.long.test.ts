@@ -131,7 +131,7 @@ describe("raftally doctor, with real nodes", { timeout: PATIENT_MS }, () => {
     const damaged = await doctor("--data", log);
     expect(damaged).toMatchObject({ exitCode: 1, codes: ["corruption"] });
     expect(damaged.text).toMatch(/: log\/\d+\.wal at byte \d+: append \d+ is damaged/);
-    expect(damaged.text).toContain('see: docs/operations.md, "Replace a lost disk"');
+    expect(damaged.text).toContain("see: docs/operations/members.md#replace-a-node");
 
     const state = copyOfStopped();
     const file = join(state, "state.db");

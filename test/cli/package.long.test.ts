@@ -156,7 +156,7 @@ describe.each([
       expect(await findManualProblems((path) => fetch(`${survivor}${path}`))).toEqual([]);
       for (const [page, text] of [
         ["/docs/reference/api", "/v1/counters/"],
-        ["/docs/operations", "Replace a lost disk"],
+        ["/docs/operations/members", "Replace a node"],
       ] as const) {
         // Read every body: Node's `fetch` throws an uncaught error if the server closes while a large one is unread.
         const bodies = urls.map(async (url) => (await fetch(`${url}${page}`)).text());

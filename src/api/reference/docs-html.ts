@@ -49,18 +49,16 @@ export function renderMarkdown(markdown: string, source: Source): Article {
 const off = (): undefined => undefined;
 const DISABLED_SYNTAX = { html: off, tag: off, url: off, autolink: off, del: off };
 
-/** The only HTML that pages may contain: comments, which are dropped, and anchors, which the dashboard's findings link to. */
-const ALLOWED_HTML: TokenizerAndRendererExtension[] = [
-  htmlExtension("blockComment", "block", /^ {0,3}<!--[\s\S]*?-->[ \t]*\n?/, () => ""),
-  htmlExtension("comment", "inline", /^<!--[\s\S]*?-->/, () => ""),
-  htmlExtension("anchor", "inline", /^<a id="[\w-]+"><\/a>/, (raw) => raw),
+/** Comments are the only HTML that pages may contain. They are dropped. */
+const HTML_COMMENTS: TokenizerAndRendererExtension[] = [
+  dropComment("blockComment", "block", /^ {0,3}<!--[\s\S]*?-->[ \t]*\n?/),
+  dropComment("comment", "inline", /^<!--[\s\S]*?-->/),
 ];
 
-function htmlExtension(
+function dropComment(
   name: string,
   level: "block" | "inline",
   pattern: RegExp,
-  render: (raw: string) => string,
 ): TokenizerAndRendererExtension {
   return {
     name,
@@ -69,13 +67,13 @@ function htmlExtension(
       const raw = pattern.exec(text)?.[0];
       return raw === undefined ? undefined : { type: name, raw };
     },
-    renderer: ({ raw }) => render(raw),
+    renderer: () => "",
   };
 }
 
 /** @param contents - receives the headings that belong in the table of contents. */
 function createRenderer(source: Source, ids: Set<string>, contents: ContentsEntry[]): Marked {
-  const marked = new Marked({ tokenizer: DISABLED_SYNTAX, extensions: ALLOWED_HTML });
+  const marked = new Marked({ tokenizer: DISABLED_SYNTAX, extensions: HTML_COMMENTS });
   return marked.use({
     renderer: {
       text(token) {

@@ -13,7 +13,7 @@ export interface SearchEntry {
 
 /** Code blocks and code spans, whose content is kept, and the Markdown syntax that is dropped. */
 const SYNTAX =
-  /^ *```mermaid[^`]*```|^ *```.*\n([\s\S]*?)^ *```|`([^`]+)`|<!--[\s\S]*?-->|<a id=".*?<\/a>|\]\([^)]*\)|^[-|: ]+|[[*|]/gm;
+  /^ *```mermaid[^`]*```|^ *```.*\n([\s\S]*?)^ *```|`([^`]+)`|<!--[\s\S]*?-->|\]\([^)]*\)|^[-|: ]+|[[*|]/gm;
 
 function plainText(markdown: string): string {
   return markdown.replace(SYNTAX, "$1$2").replace(/\s+/g, " ").trim();

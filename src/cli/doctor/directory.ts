@@ -47,7 +47,7 @@ function emptiness({ directory, identity, damage }: DirectoryReport): readonly F
       todo:
         "Check the path and the mounts. If the disk is lost, do not start the node under its old id on the empty directory. " +
         "Replace it with a new node: raftally serve --join, then raftally member replace.",
-      section: "Replace a lost disk",
+      section: "Replace a node",
     },
   ];
 }
@@ -63,7 +63,7 @@ function damage({ directory, damage, isOlderLogDamaged }: DirectoryReport): read
         todo:
           "Start the node, and check the disk. If state.db has the damaged entries, the node replaces that part with a new " +
           "snapshot. Otherwise it refuses to start, and says what to do.",
-        section: "Replace a lost disk",
+        section: "Replace a node",
       };
     const base = { about: directory, what: sentence(error.message) } as const;
     if (error.name === "NewerFormatError" || ("code" in error && error.code === "newerFormat")) {
@@ -73,28 +73,28 @@ function damage({ directory, damage, isOlderLogDamaged }: DirectoryReport): read
         code: "newer-format",
         severity: "fault",
         todo,
-        section: "Rolling restart and upgrade",
+        section: "Restart and upgrade",
       };
     }
     if (error.name === "RevertedDirectory") {
       const todo =
         "Do not start this node, and do not remove the mark from its directory. Follow the advice above.";
-      return { ...base, code: "reverted", severity: "fault", todo, section: "Replace a lost disk" };
+      return { ...base, code: "reverted", severity: "fault", todo, section: "Replace a node" };
     }
     if (error.name === "IdentityError") {
       const todo = "Check --data, --id and --cluster-id: a data directory belongs to exactly one node.";
-      return { ...base, code: "wrong-directory", severity: "fault", todo, section: "Replace a lost disk" };
+      return { ...base, code: "wrong-directory", severity: "fault", todo, section: "Replace a node" };
     }
     if (error.name === "CorruptionError") {
       const todo =
         "Do not delete or repair single files, and never restore an older copy of this directory. Follow the advice in the message " +
         "above. If the cluster has other nodes, they have every count. If this is the only node, keep the " +
         "directory and restore a backup.";
-      return { ...base, code: "corruption", severity: "fault", todo, section: "Replace a lost disk" };
+      return { ...base, code: "corruption", severity: "fault", todo, section: "Replace a node" };
     }
     const todo =
       "Check whether this user may read the directory, and what the system log says about the disk.";
-    return { ...base, code: "unreadable", severity: "fault", todo, section: "Replace a lost disk" };
+    return { ...base, code: "unreadable", severity: "fault", todo, section: "Replace a node" };
   });
 }
 
@@ -109,7 +109,7 @@ function failingEntries({ directory, failing }: DirectoryReport): readonly Findi
         code: "newer-format",
         what: `Log entry ${index} ${fails} A newer version of Raftally wrote it: the cluster was upgraded before this entry.`,
         todo: "Upgrade this node. Do not skip the entry.",
-        section: "Rolling restart and upgrade",
+        section: "Restart and upgrade",
       };
     }
     const upgrade = isUnreadable
@@ -154,7 +154,7 @@ function leftovers(report: DirectoryReport): readonly Finding[] {
       about: directory,
       what: `${listed(names)} ${names.length === 1 ? "is" : "are"} missing in ${directory}. Nothing is lost: the other files have every count.`,
       todo: "Find out what deletes files there, then start the node. It recreates them.",
-      section: "Ask the doctor",
+      section: "Run the doctor",
     });
   }
   if (unfinished !== undefined) {
@@ -175,7 +175,7 @@ function leftovers(report: DirectoryReport): readonly Finding[] {
       about: directory,
       what: `This user may not write in ${directory}. A node that runs as this user cannot start on it.`,
       todo: "Run the node as the owner of the directory, or change the owner. A read-only mount has the same effect.",
-      section: "Ask the doctor",
+      section: "Run the doctor",
     });
   }
   if (!inUse && log !== undefined && log.tornBytes > 0) {
@@ -187,7 +187,7 @@ function leftovers(report: DirectoryReport): readonly Finding[] {
         `The log ends with ${log.tornBytes} bytes of an incomplete write, as after a crash or a power cut. They contain ` +
         "nothing that was acknowledged.",
       todo: "Nothing. The next start removes them.",
-      section: "Ask the doctor",
+      section: "Run the doctor",
     });
   }
   return found;
@@ -207,7 +207,7 @@ function replayBacklog({ directory, log, state, disk }: DirectoryReport): readon
       about: directory,
       what: `state.db is ${behind.toLocaleString("en")} entries behind the log. The next start applies them first.`,
       todo: `Nothing. The next start takes longer, and needs space on the disk (${formatBytes(disk.freeBytes)} are free).`,
-      section: "Ask the doctor",
+      section: "Run the doctor",
     },
   ];
 }

@@ -9,6 +9,8 @@ import {
   judgeCluster,
   type NodePoll,
   PAUSED_FINDING,
+  sectionFile,
+  sectionPath,
   summary,
 } from "../../client/doctor/index.ts";
 import { printExact } from "../../client/index.ts";
@@ -101,7 +103,7 @@ function print({ findings, seen, unchecked }: Examined, terminal: Terminal): voi
     const [first = "", ...rest] = wrap(printable(`do: ${todo}`), 6);
     for (const part of [`  ${first.trim()}`, ...rest]) terminal.out(part);
     if (command !== undefined) terminal.out(`  run: ${printable(command)}`);
-    terminal.out(`  see: docs/operations.md, "${section}" (/docs/operations on any node)`);
+    terminal.out(`  see: ${sectionFile(section)} (${sectionPath(section)} on any node)`);
   }
   for (const line of unchecked) terminal.error(`raftally: ${printable(line)}`);
   if (seen.length === 0) return;

@@ -53,7 +53,7 @@ function judgeWebhook({ name, state, lagMs, parked, lastError, lastErrorAt }: We
       about: name,
       what: `The webhook ${name} is ${isPaused ? `${state}, ` : ""}${formatTimeSpan(lagMs)} behind, and has ${countOf(parked, "parked message")}.${error}`,
       todo: `Fix the receiver. Delivery then continues by itself, or at once after raftally webhook retry ${name}.`,
-      section: "A webhook is behind",
+      section: "When the receiver fails",
     },
   ];
 }

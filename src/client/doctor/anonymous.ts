@@ -16,7 +16,7 @@ export function judgeAnonymous(anyone: Anyone): readonly Finding[] {
       about: "the cluster",
       what: `Clients without a token have the count permission, so they can delete ${counters} with a TTL, or add any amount.`,
       todo: "For public page views, run raftally access require again with increment instead of count in --anyone-may.",
-      section: "Ask the doctor",
+      section: "Run the doctor",
     },
   ];
 }

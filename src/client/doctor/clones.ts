@@ -16,6 +16,6 @@ export function cloneFindings(nodes: readonly RespondingNode[]): readonly Findin
     todo:
       `Stop the copy, and delete its data directory. Then replace ${id} with a new node (raftally member replace), ` +
       "because the copy may have voted or acknowledged writes in its name.",
-    section: "Replace a lost disk",
+    section: "Replace a node",
   }));
 }

@@ -147,7 +147,7 @@ function alarms({ status: { id, alarm } }: RespondingNode): readonly Finding[] {
       todo:
         "Keep the data directories of all nodes as evidence, take a backup from a node of the majority, and replace the " +
         "node that differs. Do not start it again on its directory.",
-      section: "Replace a lost disk",
+      section: "Replace a node",
     },
   ];
 }
@@ -166,7 +166,7 @@ function digests(seen: readonly ObservedNode[]): readonly Finding[] {
       todo:
         "Keep the data directories of all nodes as evidence, take a backup from the majority, and replace the node that " +
         "differs.",
-      section: "Replace a lost disk",
+      section: "Replace a node",
     },
   ];
 }
@@ -206,7 +206,7 @@ function readiness({ status, failing, url }: RespondingNode, voters: readonly st
       todo: lacksConnection
         ? "Check its name resolution, and the firewall and the MTU on its way to the leader's peer address."
         : "Deal with the other findings first: they are usually the cause. Otherwise its log says why.",
-      section: lacksConnection ? "A follower cannot reach its leader" : "Look first",
+      section: lacksConnection ? "A follower cannot reach its leader" : "Check the status",
     },
   ];
 }
@@ -234,7 +234,7 @@ function clocks(nodes: readonly RespondingNode[]): readonly Finding[] {
         about: "this machine",
         what,
         todo,
-        section: "Ask the doctor",
+        section: "Run the doctor",
       },
     ];
   }
@@ -245,7 +245,7 @@ function clocks(nodes: readonly RespondingNode[]): readonly Finding[] {
       about: status.id,
       what: `The clock of ${status.id} is ${formatOffset(clock?.aheadMs ?? 0)} that of this machine. ${effect}`,
       todo,
-      section: "Ask the doctor",
+      section: "Run the doctor",
     }),
   );
 }
@@ -279,7 +279,7 @@ function openAccess(nodes: readonly RespondingNode[]): readonly Finding[] {
       about: exposed.status.id,
       what: `Tokens are not required: anyone who can reach ${exposed.status.apiUrl} can read and change every counter.`,
       todo: REQUIRE_TOKENS,
-      section: "Ask the doctor",
+      section: "Run the doctor",
     },
   ];
 }
@@ -300,7 +300,7 @@ function trustedLoopback(nodes: readonly RespondingNode[]): readonly Finding[] {
         `${id} serves local clients without a token (--anonymous-from loopback). That is unsafe behind a proxy or a sidecar ` +
         "on its machine, whose clients can then read and change every counter.",
       todo: REQUIRE_TOKENS,
-      section: "Ask the doctor",
+      section: "Run the doctor",
     },
   ];
 }
@@ -367,7 +367,7 @@ function versions(nodes: readonly RespondingNode[]): readonly Finding[] {
       todo: isSplit
         ? OLD_PEER_ADVICE
         : "Finish the upgrade: restart the other nodes with the newer version, one at a time, and the leader last.",
-      section: "Rolling restart and upgrade",
+      section: "Restart and upgrade",
     },
   ];
 }
@@ -382,7 +382,7 @@ function upgrade({ status: { version, upgradeAwaits } }: RespondingNode): readon
       about: "the cluster",
       what: `The features of version ${version} are not enabled yet: ${listed(upgradeAwaits)} ${are} an older version.`,
       todo: "Upgrade and start each of them, or remove it from the cluster.",
-      section: "Rolling restart and upgrade",
+      section: "Restart and upgrade",
     },
   ];
 }

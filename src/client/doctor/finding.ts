@@ -1,34 +1,10 @@
 /** The type of the findings of `raftally doctor`, and the disk checks that apply to both nodes and data directories. */
 
 import { ELECTION_TIMEOUT_MS, formatBytes } from "../../base/index.ts";
+import type { Section } from "./sections.ts";
 
 /** `fault`: something is broken or unsafe. `warning`: something will soon be a problem. `note`: nothing is wrong. */
 type Severity = "fault" | "warning" | "note";
-
-/** Entries of docs/operations.md, which links each one to its page. */
-type Section =
-  | "Look first"
-  | "A follower is behind"
-  | "A follower cannot reach its leader"
-  | "A node is slow or sick"
-  | "Background work is behind"
-  | "Too many connections"
-  | "A node is overloaded"
-  | "Add a node"
-  | "Remove a node"
-  | "Replace a lost disk"
-  | "Move to a new address"
-  | "Use one address"
-  | "Lost majority"
-  | "Skip a log entry"
-  | "Reset the cluster time"
-  | "Back up and restore"
-  | "Rolling restart and upgrade"
-  | "Shrink the data directory"
-  | "A webhook is behind"
-  | "HTTPS"
-  | "Rotate a token"
-  | "Ask the doctor";
 
 export interface Finding {
   /** A stable identifier for scripts. */
@@ -42,6 +18,7 @@ export interface Finding {
   readonly todo: string;
   /** A command line that belongs to `todo`. It is printed on one line, so that it can be copied. */
   readonly command?: string;
+  /** The heading of the manual's section that explains the problem. */
   readonly section: Section;
 }
 
@@ -93,7 +70,7 @@ export function diskSpaceFinding(about: string, disk: DiskReport): readonly Find
       about,
       what: `The disk of ${about} is ${state}: ${left} ${effect}`,
       todo: "Free some space, delete counters, or stop the node and move its data directory to a larger disk.",
-      section: "Ask the doctor",
+      section: "Full disks",
     },
   ];
 }
@@ -155,7 +132,7 @@ export function syncFinding(about: string, { p50, p99, count }: Syncs, how: stri
       todo:
         "Check what else writes to this disk, or move the data directory to a dedicated SSD. " +
         timeoutAdvice(p99),
-      section: "Ask the doctor",
+      section: "Run the doctor",
     },
   ];
 }

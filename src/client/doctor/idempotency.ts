@@ -13,7 +13,7 @@ export function idempotencyFindings(nodes: readonly RespondingNode[]): readonly 
       `There are so many idempotency keys that each is kept for only ${Math.round(idempotencyWindowMs / 1_000)} s ` +
       `instead of ten minutes. A later retry would count twice. ${describeSenders(nodes)}`;
     const todo = "Use sessions or batches in the clients that write the most.";
-    return [{ code: "short-window", severity: "warning", about: id, what, todo, section: "Ask the doctor" }];
+    return [{ code: "short-window", severity: "warning", about: id, what, todo, section: "Run the doctor" }];
   });
 }
 

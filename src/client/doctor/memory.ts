@@ -17,7 +17,7 @@ export function memoryFindings({ status: { id }, memory }: RespondingNode): read
       about: id,
       what: `${used} The node is killed if it exceeds the limit of its container.`,
       todo: `Raise the limit, or lower --cache-mb if you have set it. A node needs at least ${formatBytes(MEMORY_BYTES_MIN)}.`,
-      section: "Ask the doctor",
+      section: "Run the doctor",
     },
   ];
 }

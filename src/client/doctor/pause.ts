@@ -8,5 +8,5 @@ export const PAUSED_FINDING: Finding = {
   about: "the cluster",
   what: "The cluster is paused after a restore or recovery: it serves only the operator token, and sends no webhook.",
   todo: "Run raftally resume with the cluster secret. It lists what to repair, and asks before it resumes.",
-  section: "Back up and restore",
+  section: "Repair and resume",
 };

@@ -58,6 +58,6 @@ export function redisFindings({ status: { id, redisRefusals = [] } }: Responding
     const what =
       `The Redis port of ${id} has had ${countOf(total, noun)} (${commands})${from}. ` +
       `The latest was ${seconds} s ago. ${consequence}`;
-    return [{ code, severity: "warning", about: id, what, todo, section: "Ask the doctor" }];
+    return [{ code, severity: "warning", about: id, what, todo, section: "Run the doctor" }];
   });
 }

@@ -45,7 +45,7 @@ export function roundTrips(nodes: readonly Sampled[], voters: readonly string[])
         `election timeout of ${shortestMs} ms (${listed(tooShort.map(({ id }) => id).toSorted())}). Healthy leaders may ` +
         "be replaced, and leadership transfers may time out.",
       todo: `Restart the nodes one at a time with ${recommendedOptions(link.roundTripMs)}.`,
-      section: "Ask the doctor",
+      section: "Run the doctor",
     },
   ];
 }

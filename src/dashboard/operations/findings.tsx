@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { countOf, visible } from "../../base/index.ts";
-import type { Finding } from "../../client/doctor/index.ts";
+import { type Finding, sectionPath } from "../../client/doctor/index.ts";
 import { Card } from "../app/card.tsx";
 import type { Polled } from "../app/use-poll.ts";
 import { formatList, formatTime } from "../format.ts";
@@ -89,7 +89,6 @@ function Report({ examination }: { readonly examination: Examination }): VNode {
 function FindingItem({ finding }: { readonly finding: Finding }): VNode {
   const { code, severity, about, what, todo, section } = finding;
   const { label, tone } = SEVERITIES[severity];
-  const manual = `./docs/operations#${section.toLowerCase().replaceAll(" ", "-")}`;
   return (
     <li data-tone={tone}>
       <p class="ops-finding-head">
@@ -102,7 +101,7 @@ function FindingItem({ finding }: { readonly finding: Finding }): VNode {
       <p>{visible(what)}</p>
       <p>
         <strong>What to do:</strong> {visible(todo)}{" "}
-        <a href={manual} target="_blank" rel="noopener">
+        <a href={`.${sectionPath(section)}`} target="_blank" rel="noopener">
           Manual: {section}
         </a>
       </p>

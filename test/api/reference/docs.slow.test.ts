@@ -323,9 +323,9 @@ describe("the manual's Markdown renderer", () => {
       "<code>src/log.ts</code>",
     ],
     [
-      "text with its HTML anchors, but without its HTML comments, except those in code",
-      '<!-- hidden -->\n<a id="old"></a>a<!-- hidden --> `<!-- b -->`',
-      '<a id="old"></a>a <code>&lt;!-- b --&gt;</code>',
+      "text without its HTML comments, except those in code",
+      "<!-- hidden -->\na<!-- hidden --> `<!-- b -->`",
+      "a <code>&lt;!-- b --&gt;</code>",
     ],
   ])("renders %s", (_, markdown, html) => {
     expect(render(markdown)).toBe(`<p>${html}</p>`);

@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { DOCUMENT_PATH, ManualThread } from "../../../src/api/reference/manual-thread.ts";
 import { get, makeBench } from "../kits/kit.ts";
 
-const PAGE = "/docs/operations";
+const PAGE = "/docs/operations/members";
 
 /** Collects the threads that start from now on. Node.js reports each in the next tick. */
 function watchThreads(onStart: (worker: Worker) => void = () => undefined): readonly Worker[] {

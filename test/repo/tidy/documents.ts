@@ -49,14 +49,13 @@ function anchorOf(heading: string): string {
   return words.replaceAll(" ", "-");
 }
 
-/** The anchors of a document: its headings, of which a repeated one gets a number, and each `<a id="…"></a>`. */
+/** The anchors of a document: its headings, of which a repeated one gets a number. */
 function anchorsOf(text: string): string[] {
   const headings = [...prose(text).matchAll(/^#{1,6} +(.+)$/gm)].map((match) => anchorOf(match[1] ?? ""));
-  const numbered = headings.map((anchor, at) => {
+  return headings.map((anchor, at) => {
     const repeats = headings.slice(0, at).filter((earlier) => earlier === anchor).length;
     return repeats === 0 ? anchor : `${anchor}-${repeats}`;
   });
-  return [...numbered, ...[...prose(text).matchAll(/<a id="([^"]+)"><\/a>/g)].map(([, id = ""]) => id)];
 }
 
 function linkComplaint(tree: Tree, file: SourceFile, link: string): string | undefined {
@@ -97,41 +96,8 @@ export const links: Rule = {
   clean: {
     "docs/a.md":
       "# A\n[b](../b.md#one-two) [c](https://example.org/x) [a](#a) `[x](y.md)`\n```\n[x](y.md)\n```\n",
-    "b.md": '# B\n## One, two\n[folder](docs/)\n## B\n<a id="old"></a>[old](#old) [second](#b-1)',
+    "b.md": "# B\n## One, two\n[folder](docs/)\n## B\n[second](#b-1)",
   },
-};
-
-const ENTRIES = "docs/operations.md";
-const FINDINGS = "src/client/doctor/finding.ts";
-const SAMPLE_FINDINGS = { [FINDINGS]: 'type Section =\n  | "Add a node";' };
-const SAMPLE_ENTRY = '- <a id="add-a-node"></a>[Add a node](a.md)\n';
-
-/** The dashboard links each finding to the entry that its `section` names. All other links can point to headings. */
-function checkAnchors(tree: Tree): Violation[] {
-  const sections = [...(textAt(tree, FINDINGS) ?? "").matchAll(/^ +\| "(.+)"/gm)];
-  return tree.files
-    .filter(({ path }) => isDocument(path))
-    .flatMap((file) => {
-      const used = file.path === ENTRIES ? sections.map(([, section = ""]) => anchorOf(section)) : [];
-      const unused = [...prose(file.text).matchAll(/<a id="([^"]+)"><\/a>/g)]
-        .filter(([, id = ""]) => !used.includes(id))
-        .map((match) =>
-          violation(file, match.index, `has the anchor ${match[1]}: link to a heading instead`),
-        );
-      const missing = used.filter((id) => !anchorsOf(file.text).includes(id));
-      return [...unused, ...missing.map((id) => violation(file, 0, `lacks the anchor ${id}`))];
-    });
-}
-
-export const anchors: Rule = {
-  holds: "the documents have exactly the HTML anchors that the doctor's findings link to",
-  check: checkAnchors,
-  offenders: {
-    "an anchor on another page": { "docs/a.md": SAMPLE_ENTRY, ...SAMPLE_FINDINGS },
-    "an anchor that no finding names": { [ENTRIES]: `${SAMPLE_ENTRY}<a id="old"></a>`, ...SAMPLE_FINDINGS },
-    "a finding without an anchor": { [ENTRIES]: "- [Add a node](a.md)", ...SAMPLE_FINDINGS },
-  },
-  clean: { [ENTRIES]: SAMPLE_ENTRY, "docs/a.md": '```html\n<a id="a"></a>\n```\n', ...SAMPLE_FINDINGS },
 };
 
 const INDEX = "docs/README.md";

@@ -7,7 +7,7 @@
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { leftovers, overviews, silencers } from "./comments.ts";
-import { anchors, excerpts, files, index, links, names, pages, paths, titles } from "./documents.ts";
+import { excerpts, files, index, links, names, pages, paths, titles } from "./documents.ts";
 import { formatComparisons } from "./formats.ts";
 import { boundaries, projects } from "./layers.ts";
 import { messages } from "./messages.ts";
@@ -25,7 +25,6 @@ const RULES: readonly Rule[] = [
   messages,
   titles,
   links,
-  anchors,
   index,
   pages,
   files,

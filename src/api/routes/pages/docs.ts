@@ -135,12 +135,7 @@ export const DOCS_ROUTES = [
     id: "readErrors",
     summary: "Show the cause of each error and what to do about it",
   }),
-  page({
-    path: "/docs/operations",
-    id: "readRunbooks",
-    summary: "Show the list of operator tasks and alerts",
-    help: "operations tasks and alerts",
-  }),
+  aliasPage("/docs/operations", "/docs", "readRunbooks", "Show the index, which lists the operations pages"),
   aliasPage("/docs/", "/docs", "readDocsFolder", "Show the index of the manual"),
   aliasPage("/docs/machines", "/docs/operations/install", "readMachines", "Show the installation guide"),
   aliasPage("/docs/security", "/docs/reference/security", "readSecurity", "Show the security reference"),
