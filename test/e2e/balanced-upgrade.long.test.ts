@@ -1,10 +1,17 @@
-/** Upgrades a cluster of 2.0.0 behind HAProxy while it bills by the minute, and tries the rules of version 12 on the way. */
+/**
+ * Upgrades a cluster of 2.0.0 behind HAProxy while it bills by the minute and is backed up, and tries the rules of version 12
+ * on the way.
+ */
 
+import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { Balancer } from "../../chaos/cluster/balancer.ts";
-import type { ProcessCluster } from "../../chaos/index.ts";
-import { NEWEST_VERSION } from "../../src/base/index.ts";
-import type { RaftallyClient } from "../../src/client/index.ts";
+import { type ProcessCluster, type Running, startProgram } from "../../chaos/index.ts";
+import { defined, NEWEST_VERSION } from "../../src/base/index.ts";
+import { NodeClient, type RaftallyClient } from "../../src/client/index.ts";
+import { listStretches } from "../../src/store/archive/listing.ts";
+import { listFiles, makeFolder, SAVED, startSchedule, stopSchedule } from "../cli/serve/schedule-kit.ts";
+import { raftally } from "../cli/terminal.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease, RELEASE_2_0 } from "../support/released.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
@@ -14,6 +21,7 @@ import {
   expectEqualStates,
   makeLeader,
   NODES,
+  OPERATOR,
   operator,
   programOf,
   startMixed,
@@ -30,13 +38,15 @@ const CLOSING = { timeout: 240_000, interval: 250 };
 /** Reserves and settles calls. The ledger has the settled amounts by the key of their period. */
 function startBilling(client: RaftallyClient) {
   const ledger = new Map<string, number>();
-  let [calls, isStopped] = [0, false];
+  let calls = 0;
+  let isStopped = false;
   const halt = (): void => {
     isStopped = true;
   };
   onTestFinished(halt);
   const bill = async (): Promise<void> => {
-    const [subject, amount] = [`c${calls % CUSTOMERS}`, 1 + (calls % 7)];
+    const subject = `c${calls % CUSTOMERS}`;
+    const amount = 1 + (calls % 7);
     const call = await client.reserve([{ policy: "tokens", subject, cost: 5 }], { hold: "5m" });
     const [result] = await call.settle({ tokens: amount }, { ifClosed: "current" });
     expect(result?.status).toMatch(/^(counted|duplicate)$/);
@@ -71,7 +81,33 @@ async function balance(cluster: ProcessCluster): Promise<string> {
   return balancer.url;
 }
 
-it("the totals and invoices of an application of 2.0.0 are exact through an upgrade behind a load balancer, and the new rules of the state machine wait for the last node", async (context) => {
+/** Like the systemd service of 2.0.0, the schedule reads only the node on its own machine. */
+async function startOldSchedule(folder: string, url: string): Promise<Running> {
+  const args = ["backup", folder, "--every", "6h", "--url", url, "--token", OPERATOR];
+  const schedule = startProgram(args, { executable: programOf(RELEASE_2_0) });
+  onTestFinished(() => void schedule.child.kill("SIGKILL"));
+  await schedule.until(SAVED);
+  return schedule;
+}
+
+async function listBackupFindings(cluster: ProcessCluster): Promise<string[]> {
+  const { out } = await raftally(["doctor", "--json", "--token", OPERATOR, "--url", cluster.urls.join(",")]);
+  const codes: string[] = JSON.parse(out).findings.map(({ code }: { code: string }) => code);
+  return codes.filter((code) => code.startsWith("backup"));
+}
+
+/** The leader appends an entry every second, so the restore stops at the index whose digest a node has reported. */
+async function expectLiveDigest(cluster: ProcessCluster, folder: string): Promise<void> {
+  const { status } = await new NodeClient(cluster.node("n1").url, { token: OPERATOR }).status();
+  const applied = defined(status.applied, "test: the node has a state");
+  await until(() => (listStretches(folder).at(-1)?.end.index ?? 0) >= applied, "the log is copied");
+  const identity = ["--data", join(makeFolder(), "r1"), "--id", "r1", "--cluster-id", "restored"];
+  const restored = await raftally(["restore", folder, "--until", `${applied + 1}`, ...identity, "--json"]);
+  expect(restored.exitCode, restored.error).toBe(0);
+  expect(JSON.parse(restored.out).digest).toBe(defined(status.digest, "test: an operator sees it"));
+}
+
+it("the totals, invoices and backups of an application of 2.0.0 are exact through an upgrade behind a load balancer, and the new rules of the state machine wait for the last node", async (context) => {
   requires(context, "history", "haproxy");
   const programs = new Map(NODES.map((id) => [id, programOf(RELEASE_2_0)]));
   const cluster = await startMixed(programs, ["--writes", "forward", ...LONG_TIMEOUTS]);
@@ -96,7 +132,18 @@ it("the totals and invoices of an application of 2.0.0 are exact through an upgr
   const invoices = () =>
     receiver.accepted.filter(({ data }) => data["policy"] === "tokens" && data["closed"]);
 
-  for (const id of ["n1", "n2"]) await upgrade(id);
+  await billing.advance();
+  const folder = makeFolder();
+  const oldSchedule = await startOldSchedule(folder, cluster.node("n1").url);
+  const oldBackups = listFiles(folder, ".backup");
+
+  // The schedule restarts with the node on its machine. That is the first one, so it copies the log of a mixed cluster.
+  await upgrade("n1");
+  expect(await stopSchedule(oldSchedule)).toBe(0);
+  const schedule = startSchedule(folder, cluster.urls, "--token", OPERATOR);
+  await billing.advance();
+  await expectLiveDigest(cluster, folder);
+  await upgrade("n2");
   // The callers reach a new node, which leads or forwards to the old one.
   for (const leader of ["n3", "n1"]) {
     await makeLeader(cluster, leader);
@@ -126,5 +173,10 @@ it("the totals and invoices of an application of 2.0.0 are exact through an upgr
   expect((await admin.sum({ prefix: "tokens:" })).sum).toBe(BigInt(total));
   await context.annotate(JSON.stringify({ calls, invoices: delivered().size }));
   await expectEqualStates(cluster);
+  await expectLiveDigest(cluster, folder);
+  // The restore has replayed the whole upgrade, from the backup of 2.0.0.
+  expect(listFiles(folder, ".backup")).toEqual(oldBackups);
+  expect(await listBackupFindings(cluster)).toEqual([]);
+  expect(await stopSchedule(schedule)).toBe(0);
   expect(cluster.crashes).toEqual([]);
 });
