@@ -2,9 +2,11 @@ import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } 
 import { join } from "node:path";
 import Sqlite from "better-sqlite3";
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { BACKUP_SETTING, parseSchedule } from "../../src/api/streams/backup.ts";
+import { BACKUP_SETTING, describeLog, parseSchedule } from "../../src/api/streams/backup.ts";
 import { crc32c, defined, NEWEST_VERSION, versionFormats } from "../../src/base/index.ts";
+import type { NodeMeasures } from "../../src/node/service/index.ts";
 import { chainHash, type Entry, type EntryBody, index, nodeId, term } from "../../src/raft/index.ts";
+import { decodeChangedValue } from "../../src/state-machine/changes/codec.ts";
 import { decodePayload, encodePayload, type Payload, payloadFormat } from "../../src/state-machine/index.ts";
 import { IdentityFile, initIdentity } from "../../src/store/directory/identity.ts";
 import { openStore } from "../../src/store/directory/open.ts";
@@ -246,7 +248,8 @@ describe.each(fixturesSince("0.5.0"))(
     it("returns a month's invoice amounts as stored: usage, held amount, spent credit, overage and subtotals per label", async () => {
       const [rules] = (await store().query([{ kind: "rules", subjects: [subscriber] }])).answers;
       const policy = defined(rules?.kind === "rules" ? rules.rules[0]?.policy : undefined, "test: it exists");
-      const [from, until] = [Date.parse("2026-01-01"), Date.parse("2026-02-01")];
+      const from = Date.parse("2026-01-01");
+      const until = Date.parse("2026-02-01");
       const periods = [{ subject: "acme", key: "tokens:acme:2026-01", from, until, used: 0n, held: 0n }];
       const query = {
         kind: "periodLimits",
@@ -272,7 +275,8 @@ describe.each(fixturesSince("0.6.0"))(
   (release) => {
     it("returns a stored subscription with its dates, an overage limit, an occupied seat, a blocked subject and a webhook", async () => {
       copyFixture(release);
-      const [store, subject] = [await open("fixture"), "initech"];
+      const store = await open("fixture");
+      const subject = "initech";
       const { answers } = await store.query([
         { kind: "plans", subject },
         { kind: "rules", subjects: [{ policy: "metered", subject }] },
@@ -301,11 +305,13 @@ describe.each(fixturesSince("0.7.0"))(
   (release) => {
     it("finds the overage that became billable again when a credit grant was voided", async () => {
       copyFixture(release);
-      const [store, subject] = [await open("fixture"), "hooli"];
+      const store = await open("fixture");
+      const subject = "hooli";
       const [rules] = (await store.query([{ kind: "rules", subjects: [{ policy: "billed", subject }] }]))
         .answers;
       const policy = defined(rules?.kind === "rules" ? rules.rules[0]?.policy : undefined, "test: it exists");
-      const [from, until] = [Date.parse("2026-01-10"), Date.parse("2026-01-11")];
+      const from = Date.parse("2026-01-10");
+      const until = Date.parse("2026-01-11");
       const periods = [{ subject, key: "billed:hooli:2026-01-10", from, until, used: 0n, held: 0n }];
       const { answers } = await store.query([
         { kind: "periodLimits", policy, periods, ends: [until, until] },
@@ -376,7 +382,9 @@ describe.each(fixturesSince("1.1.0"))(
     });
 
     it("returns blanks for the notices of erased subjects, so that the next notice keeps its serial", async () => {
-      expect((await store().query([{ kind: "notices", after: 4, limit: 10 }])).answers).toMatchObject([
+      // From 3.0.0 on, the notices of further grants follow.
+      const limit = fixturesSince("3.0.0").includes(release) ? 4 : 10;
+      expect((await store().query([{ kind: "notices", after: 4, limit }])).answers).toMatchObject([
         {
           notices: [
             ...[5, 6].map((serial) => ({ serial, policy: "", subject: "" })),
@@ -416,7 +424,8 @@ describe.each(fixturesSince("2.0.0"))(
       const [guests, billed] = answer?.kind === "rules" ? answer.rules : [];
       expect(guests?.policy?.settings.subjects).toBe("auto");
       const policy = defined(billed?.policy, "test: it exists");
-      const [from, until] = [Date.parse("2026-01-10"), Date.parse("2026-01-11")];
+      const from = Date.parse("2026-01-10");
+      const until = Date.parse("2026-01-11");
       const periods = [{ subject: "stark", key: "billed:stark:2026-01-10", from, until, used: 0n, held: 0n }];
       const { answers } = await store().query([
         { kind: "limit", command: { operation: check({ policy: "sliding", subject: "stark", cost: 0n }) } },
@@ -425,6 +434,92 @@ describe.each(fixturesSince("2.0.0"))(
       expect(answers).toMatchObject([
         { outcome: { verdicts: [{ used: 9n }] } },
         { amounts: [{ used: 56n, max: 50n, granted: 4n, overage: 2n }] },
+      ]);
+    });
+  },
+);
+
+describe.each(fixturesSince("3.0.0"))(
+  "the current store, reading changes and repairs written by release $version,",
+  { timeout: 180_000 },
+  (release) => {
+    const store = shareFixture(release);
+
+    async function readExports(subject: string) {
+      const [rules] = (await store().query([{ kind: "rules", subjects: [{ policy: "exports", subject }] }]))
+        .answers;
+      const policy = defined(rules?.kind === "rules" ? rules.rules[0]?.policy : undefined, "test: it exists");
+      const from = Date.parse("2026-01-10");
+      const until = Date.parse("2026-01-11");
+      const periods = [{ subject, key: `exports:${subject}:2026-01-10`, from, until, used: 0n, held: 0n }];
+      const query = {
+        kind: "periodLimits",
+        policy,
+        periods,
+        groupBy: "label",
+        ends: [until, until],
+      } as const;
+      const [answer] = (await store().query([query])).answers;
+      return answer?.kind === "periodLimits" ? answer.amounts[0] : undefined;
+    }
+
+    it("returns the history of changes, with authors, reasons and the values before and after", async () => {
+      const [answer] = (await store().query([{ kind: "changeRecords", limit: 1_000 }])).answers;
+      const records = (answer?.kind === "changeRecords" ? answer.records : []).map((record) => {
+        const [before, after] = [record.before, record.after].map((value) =>
+          value === undefined ? undefined : decodeChangedValue(record.kind, value),
+        );
+        return { ...record, before, after };
+      });
+      expect([...new Set(records.map(({ kind }) => kind))].sort().join(" ")).toBe(
+        "appliedExpiry assignment erasure grant override plan policy rebill reset void webhook",
+      );
+      expect(records.filter(({ by, reason }) => by ?? reason)).toMatchObject([
+        {
+          kind: "rebill",
+          by: "support",
+          reason: "ticket 7",
+          subject: "tyrell",
+          before: { included: 15n, overage: 0n },
+          after: { included: 10n, overage: 5n },
+        },
+        { kind: "policy", by: undefined, reason: "typo", before: { max: 1_000n }, after: { max: 10n } },
+        { kind: "policy", by: "deploy", reason: undefined, before: { max: 10n }, after: { max: 1_000n } },
+      ]);
+    });
+
+    it.for([
+      ["the overage that a mistaken limit has written off", "cyberdyne", { overage: 0n, aboveLimit: 5n }],
+      ["the overage that a rebill has brought back", "tyrell", { overage: 5n, aboveLimit: 0n }],
+      ["the overage that a withdrawn upgrade has written off", "oscorp", { overage: 0n, aboveLimit: 6n }],
+      ["the credit that an increment has spent", "aperture", { used: 14n, granted: 3n, overage: 1n }],
+      ["the overage that an expired grant has paid", "vandelay", { used: 15n, granted: 4n, overage: 1n }],
+    ] as const)("returns %s", async ([, subject, amounts]) => {
+      expect(await readExports(subject)).toMatchObject({ max: 10n, ...amounts });
+    });
+
+    it("returns subtotals for 1,000 labels, and one for the other labels", async () => {
+      const subtotals = (await readExports("weyland"))?.subtotals;
+      expect([subtotals?.size, subtotals?.get("1000"), subtotals?.get(null)]).toEqual([1_001, 1n, 2n]);
+    });
+
+    it("returns a backup schedule's report of its log", async () => {
+      const [answer] = (await store().query([{ kind: "settings" }])).answers;
+      const stored = answer?.kind === "settings" ? answer.settings.get(BACKUP_SETTING) : undefined;
+      const log = describeLog(stored, { status: {} } as NodeMeasures);
+      expect(log).toEqual({ lagMs: expect.any(Number), selfTestMs: 40 });
+      expect(log?.lagMs).toBeLessThanOrEqual(Date.now() - START_MS);
+    });
+
+    it("does not count an excess again whose ID a fixed window remembers", async () => {
+      copyFixture(release);
+      const own = await open("fixture");
+      const excess = { subject: "tyrell", event: "slow job", cost: 9n };
+      const repeat = check({ ...excess, policy: "fixed" }, { ...excess, policy: "sliding", reserved: 2n });
+      await applyAfterLog(own, { items: [item({ ...repeat, isUsage: true })] });
+      const operation = check({ policy: "sliding", subject: "tyrell", cost: 0n });
+      expect((await own.query([{ kind: "limit", command: { operation } }])).answers).toMatchObject([
+        { outcome: { verdicts: [{ used: 7n }] } },
       ]);
     });
   },
