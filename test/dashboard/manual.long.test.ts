@@ -114,10 +114,14 @@ describe("the manual", { timeout: 120_000 }, () => {
   });
 
   it.for(["/docs/architecture", "/docs/how-to/per-tenant"])(
-    "shows a browser a page with the search for the unknown path %s",
+    "shows a browser a page with the menu and the search for the unknown path %s",
     async (path, context) => {
       const { page } = await visit(context, path);
       expect([(await page.reload())?.status(), await violations(page)]).toEqual([404, []]);
+      const link = page.locator("#manual-menu a", { hasText: "Dashboard" });
+      expect(await link.evaluate((one: HTMLAnchorElement) => one.href)).toBe(
+        `${root}/docs/getting-started/dashboard`,
+      );
       await page.getByRole("button", { name: "Search" }).click();
       await search(page, "prepaid");
       await page.locator("dialog li a").first().click();
@@ -125,6 +129,12 @@ describe("the manual", { timeout: 120_000 }, () => {
       expect((await fetch(root + path)).headers.get("content-type")).toContain("json");
     },
   );
+
+  it("leads a browser from a path with a trailing slash to the page", async (context) => {
+    const { page } = await visit(context, "/docs/how-to/rate-limits/?from=chat");
+    expect(page.url()).toBe(`${root}/docs/how-to/rate-limits?from=chat`);
+    expect((await fetch(`${root}/docs/how-to/rate-limits/`)).status).toBe(404);
+  });
 
   it("does not fuzzy-match short search words, and labels results that are only fuzzy matches", async (context) => {
     const { page } = await visit(context, "/docs/errors");

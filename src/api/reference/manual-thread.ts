@@ -9,6 +9,8 @@ const IDLE_MS = 10_000;
 
 export const DOCUMENT_PATH = "/openapi.json";
 export const SEARCH_PATH = "/docs/search.json";
+/** Stands for every path that the manual lacks. No request has this path. */
+export const MISSING_PATH = "missing";
 
 /** The HTML of a page, or the bytes of any other file. The search index is gzipped. */
 export type Rendered = string | Uint8Array<ArrayBuffer>;

@@ -6,10 +6,16 @@ import { gunzip } from "node:zlib";
 import type { Call } from "../../http/call.ts";
 import { ERRORS_PATH, ProblemError } from "../../http/problem.ts";
 import { pathOf } from "../../http/target.ts";
-import { acceptsEncoding } from "../../pages/page.ts";
+import { acceptsEncoding, acceptsHtml } from "../../pages/page.ts";
 import { DOCS_STYLE } from "../../reference/docs-style.ts";
 import { completePage, MANUAL_HEADERS } from "../../reference/docs-text.ts";
-import { DOCUMENT_PATH, ManualThread, type Rendered, SEARCH_PATH } from "../../reference/manual-thread.ts";
+import {
+  DOCUMENT_PATH,
+  ManualThread,
+  MISSING_PATH,
+  type Rendered,
+  SEARCH_PATH,
+} from "../../reference/manual-thread.ts";
 import { ANY_QUERY } from "../../request/query.ts";
 import { perNode, type RouteDeclaration, type RouteServices, route } from "../../route.ts";
 import { HTML, TEXT } from "../content.ts";
@@ -35,6 +41,13 @@ async function readManual(path: string, node: RouteServices, call: Call): Promis
     "ROUTE_NOT_FOUND",
     `the manual has no page ${path.slice(0, 200)}; /docs lists the pages`,
   );
+}
+
+/** Returns undefined unless a browser has asked for a page of the manual. Other clients get the usual error. */
+export async function respondToMissingPage(node: RouteServices, call: Call): Promise<Response | undefined> {
+  if (!pathOf(call.target).startsWith("/docs/") || !acceptsHtml(call.header("accept"))) return undefined;
+  const headers = { ...MANUAL_HEADERS, "X-Request-Id": call.requestId() };
+  return new Response(await readManual(MISSING_PATH, node, call), { status: 404, headers });
 }
 
 type Page = Pick<RouteDeclaration, "path" | "id" | "summary"> &
@@ -68,9 +81,17 @@ function page({
         ...(type && { "Content-Type": type }),
         "X-Request-Id": call.requestId(),
       };
-      const content = await render(node, call);
+      const content = await render(node, call).catch(async (error: unknown) => {
+        const isMissing = error instanceof ProblemError && error.code === "ROUTE_NOT_FOUND";
+        const missing = isMissing ? await respondToMissingPage(node, call) : undefined;
+        if (missing === undefined) throw error;
+        return missing;
+      });
       if (!(content instanceof Response)) return new Response(content, { headers });
-      return new Response(content.body, { headers: { ...headers, ...Object.fromEntries(content.headers) } });
+      return new Response(content.body, {
+        status: content.status,
+        headers: { ...headers, ...Object.fromEntries(content.headers) },
+      });
     },
   });
 }
