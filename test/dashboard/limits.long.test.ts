@@ -194,24 +194,116 @@ it("the limits page overrides a subject's limit, resets its usage, and offers on
   expect(await limiting.locator("#subject-card").count()).toBe(0);
 });
 
-it("the limits page lists the subjects that a lockout or an override of 0 blocks", {
+/** `<b>eve` has an override of 0 and a timed block, `bob` and `dan` have a timed block, and `ada` has only used up its limit. */
+async function startWithBlocks(): Promise<{ readonly url: string; readonly client: RaftallyClient }> {
+  const [node] = await startHiddenNodes({ size: 1, advertised: "own", writes: "redirect" });
+  const url = node?.url ?? "";
+  const client = operator(url);
+  await client.policies.put("login", { max: 1, window: "1h", blockFor: "2h" });
+  await client.policies.override("login", "<b>eve", { max: 0, enforce: true });
+  for (const subject of ["ada", "<b>eve", "bob", "bob", "dan", "dan"])
+    await check(url, { policy: "login", subject });
+  return { url, client };
+}
+
+async function expectBlocked(page: Page, subjects: readonly string[]): Promise<void> {
+  await expect
+    .poll(async () => (await readRows(page, "blocked")).map(([name]) => name), WAIT)
+    .toEqual(subjects);
+}
+
+it("the limits page keeps the list of blocked subjects current, and unblocks them", {
   timeout: 300_000,
 }, async (context) => {
   await stage.begin(context);
-  const [node] = await startHiddenNodes({ size: 1, advertised: "own", writes: "redirect" });
-  const url = node?.url ?? "";
-  const { policies } = operator(url);
-  await policies.put("login", { max: 1, window: "1m", blockFor: "1h" });
-  await policies.override("login", "<b>eve", { max: 0 });
-  await check(url, { policy: "login", subject: "ada" });
-  await check(url, { policy: "login", subject: "bob" }, 2);
+  const { url, client } = await startWithBlocks();
   const { page } = await stage.open(`${url}/limits`);
   await page.getByRole("button", { name: "List for login" }).click();
+  const timed = [expect.stringContaining("exceeded"), expect.stringMatching(/ UTC$/), "Unblock…"];
   await expect
-    .poll(async () => (await readRows(page, "blocked")).toSorted(), WAIT)
+    .poll(() => readRows(page, "blocked"), WAIT)
     .toEqual([
-      ["<b>eve", expect.stringContaining("override"), expect.stringContaining("removed")],
-      ["bob", expect.stringContaining("exceeded"), expect.stringMatching(/ UTC$/)],
+      ["<b>eve", expect.stringContaining("override"), expect.stringContaining("removed"), "Unblock…"],
+      ["bob", ...timed],
+      ["dan", ...timed],
     ]);
   expect(await violations(page)).toEqual([]);
+
+  await page.getByRole("button", { name: "Unblock dan" }).click();
+  await page.getByRole("dialog").getByText(/ UTC/).waitFor();
+  await client.subjects.erase("dan", { force: true });
+  await check(url, { policy: "login", subject: "ada" });
+  await expectBlocked(page, ["<b>eve", "ada", "bob"]);
+  await page.getByRole("dialog").getByRole("button", { name: "Unblock", disabled: true }).waitFor();
+  await confirm(page, "Cancel");
+
+  for (const subject of ["<b>eve", "bob"]) {
+    await page.getByRole("button", { name: `Unblock ${subject}` }).click();
+    await page.getByRole("dialog").getByText(/ UTC/).waitFor();
+    if (subject !== "bob") await page.getByLabel("Reason").fill("ticket 7");
+    expect(await violations(page)).toEqual([]);
+    await confirm(page, "Unblock");
+    const usage = await client.policies.subject("login", subject);
+    expect([usage.remaining, usage.blockedUntil]).toEqual([1n, undefined]);
+  }
+  await expectBlocked(page, ["ada"]);
+  expect((await client.changes.page({ subject: "<b>eve" })).changes[0]?.reason).toBe("ticket 7");
+  expect((await client.policies.subject("login", "<b>eve")).override).toEqual({ enforce: true });
+});
+
+it("the limits page reads past empty pages of blocked subjects, and pauses longer after a slow scan", {
+  timeout: 300_000,
+}, async (context) => {
+  await stage.begin(context);
+  const { url } = await startWithBlocks();
+  const { page } = await stage.open("about:blank");
+  await page.clock.install();
+  let scans = 0;
+  // A scan has 20 empty pages of 250 ms each, so the pause after it lasts at least 100 s.
+  await page.route(
+    ({ pathname }) => pathname.endsWith("/blocked"),
+    async (route) => {
+      const position = Number(new URL(route.request().url()).searchParams.get("cursor"));
+      if (position === 0) scans++;
+      if (position === 20)
+        return route.fulfill({ json: { subjects: [{ subject: "zoe", reason: "override" }] } });
+      await page.clock.fastForward(250);
+      return route.fulfill({ json: { subjects: [], next: `${position + 1}` } });
+    },
+  );
+  await page.goto(`${url}/limits`);
+  await page.getByRole("button", { name: "List for login" }).click();
+  await expectBlocked(page, ["zoe"]);
+  const before = scans;
+  // Each jump fires the due timers once, and the pause and the interval are two timers.
+  for (let jump = 0; jump < 3; jump++) await page.clock.fastForward(10_000);
+  await page.waitForResponse("**/v1/policies");
+  expect(scans).toBe(before);
+  await page.clock.fastForward(3_600_000);
+  await expect.poll(() => scans, WAIT).toBeGreaterThan(before);
+});
+
+it("says that an override does not lift a timed block, and tells a block from a used-up limit", {
+  timeout: 300_000,
+}, async (context) => {
+  await stage.begin(context);
+  const { url, client } = await startWithBlocks();
+  const { page } = await stage.open(`${url}/limits?policy=login&subject=bob`);
+  await page.getByRole("button", { name: "Override…", exact: true }).click();
+  await page
+    .getByRole("dialog")
+    .locator(".change-caution", { hasText: /blocked until.*Reset/ })
+    .waitFor();
+  await page.getByLabel("Limit", { exact: true }).fill("50");
+  await confirm(page, "Save");
+  await page.locator("#subject-card").getByRole("status").filter({ hasText: "block" }).waitFor();
+  expect((await client.policies.subject("login", "bob")).blockedUntil).toBeDefined();
+
+  await client.policies.override("login", "mallory", { max: 0 });
+  await page.goto(`${url}/subjects?search=a`);
+  const readStatuses = () => page.locator('td[data-label="Status"]').allTextContents();
+  await expect.poll(readStatuses, WAIT).toEqual(["login used up", "blocked by login", "blocked by login"]);
+  expect(await violations(page)).toEqual([]);
+  await page.getByRole("link", { name: "mallory" }).first().click();
+  await page.locator("#subject-overview .tag", { hasText: "blocked" }).waitFor();
 });

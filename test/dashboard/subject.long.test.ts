@@ -274,7 +274,7 @@ it(
     await page.getByRole("table", { name: "Notices" }).getByText("credit is used up").waitFor();
     await page.getByLabel("Plan", { exact: true }).selectOption("pro");
     await expectRows(page, "Subjects", [
-      ["acme", "pro", expect.stringContaining("tokens: 100 overage, 0 left"), "by tokens"],
+      ["acme", "pro", expect.stringContaining("tokens: 100 overage, 0 left"), "tokens used up"],
     ]);
     expect(await violations(page)).toEqual([]);
 
@@ -330,7 +330,7 @@ it(
     await client.policies.override("emails", "c-small", { maxOverage: 250 });
     // Each part of the bar has its share of the width and its filling, in percent.
     const customers = [
-      ["c-blocked", 101_000, "100,000 overage, 0 left", "33:100 67:100"],
+      ["c-capped", 101_000, "100,000 overage, 0 left", "33:100 67:100"],
       ["c-credit", 1_200, "100,300 left including overage", "33:100 17:40 50:0"],
       ["c-over", 2_265, "1,265 overage, 98,735 left", "33:100 67:50"],
       ["c-small", 1_050, "50 overage, 200 left", "80:100 20:20"],
@@ -383,7 +383,9 @@ it("shows a customer as out of credit if its grant was spent in an earlier perio
   await expectRows(page, "Subjects", [["acme", "?", "", "?"]]);
   await page.unrouteAll();
   await page.reload();
-  await expectRows(page, "Subjects", [["acme", "–", expect.stringContaining("tokens: 0 left"), "by tokens"]]);
+  await expectRows(page, "Subjects", [
+    ["acme", "–", expect.stringContaining("tokens: 0 left"), "tokens used up"],
+  ]);
   await page.getByRole("link", { name: "acme" }).click();
   await page.getByRole("button", { name: "Grant credit…" }).click();
   await page.getByLabel("Amount").fill("10");

@@ -7,7 +7,7 @@ interface PollPlan<T> {
   readonly id: unknown;
   readonly read: (signal: AbortSignal) => Promise<T>;
   /** The minimum pause after a read that took `readMs`. */
-  readonly pauseMs?: (readMs: number) => number;
+  readonly pauseMs?: (readMs: number, hasFailed: boolean) => number;
   /** The delay from the end of the pause to the next read. Without it, only `refresh` causes a read. */
   readonly intervalMs?: number | undefined;
   /** By default, a failed read keeps the data, and is repeated after `intervalMs`. */
@@ -46,7 +46,8 @@ export function usePoll<T>(plan: PollPlan<T>): Polled<T> {
     const stop = new AbortController();
     const { signal } = stop;
     let timer: ReturnType<typeof setTimeout> | undefined;
-    let [isBusy, isWanted] = [false, false];
+    let isBusy = false;
+    let isWanted = false;
     const show = (change: Partial<PollState<T>>): void =>
       setState((old) => {
         const next = { ...(old.id === id ? old : { atMs: 0 }), ...change, id, isReading: false };
@@ -76,7 +77,7 @@ export function usePoll<T>(plan: PollPlan<T>): Polled<T> {
         if (isWanted) void run();
         else if (delayMs !== undefined) timer = setTimeout(() => void run(), delayMs);
       };
-      timer = setTimeout(endPause, pauseMs?.(performance.now() - startMs));
+      timer = setTimeout(endPause, pauseMs?.(performance.now() - startMs, change.error !== undefined));
     };
     request.current = () => void run();
     document.addEventListener("visibilitychange", () => void (isWanted && run()), { signal });

@@ -20,3 +20,13 @@ export async function readUsage(
 export function sumOverage({ overage = 0n, earlierOverage = 0n }: LimitUsage): bigint {
   return overage + earlierOverage;
 }
+
+/** Credit or overage lets a subject pass despite an override of 0. */
+export function isBlockedByOverride({ override, limit, remaining, enforce }: SubjectUsage): boolean {
+  return enforce && override?.max === 0n && limit === 0n && remaining === 0n;
+}
+
+/** A block comes from `blockFor` or from an override of 0. A subject that has only used up its limit is not blocked. */
+export function isBlocked(usage: SubjectUsage): boolean {
+  return usage.blockedUntil !== undefined || isBlockedByOverride(usage);
+}

@@ -57,11 +57,19 @@ export function RefusedCard({ activity: { data, error }, policy }: RefusedProps)
   );
 }
 
+/** Whether a request can name the listed subject. */
+export function isAddressable(row: {
+  readonly subject: string;
+  readonly shortened?: boolean | undefined;
+}): boolean {
+  return !row.shortened && !UNADDRESSABLE.test(row.subject);
+}
+
 type NameProps = FoundSubjects["subjects"][number] & { readonly isKey?: boolean };
 
 export function SubjectName({ subject, shortened, isKey }: NameProps): VNode {
   const name = <bdi>{formatSubject(subject)}</bdi>;
-  if (!isKey && !shortened && !UNADDRESSABLE.test(subject))
+  if (!isKey && isAddressable({ subject, shortened }))
     return <Link href={subjectAddress(subject)}>{name}</Link>;
   return (
     <>

@@ -4,7 +4,7 @@ import { type FieldName, fieldNames, mapFields, POLICY_FIELDS } from "../../base
 import type { Policy } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
 import { ReasonField, readReason } from "../changes/reason-field.tsx";
-import { formatInteger, formatSubject, parseInteger } from "../format.ts";
+import { formatInteger, formatSubject, formatTimestamp, parseInteger } from "../format.ts";
 import { Dialog } from "../operations/dialog.tsx";
 import { Field, readField, Select } from "../operations/field.tsx";
 import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
@@ -58,6 +58,7 @@ export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: D
   // A poll must not change the form while the user edits it.
   const [stored] = useState(() => fillForm(usage.override));
   const [max, setMax] = useState(change === "override" ? stored.max : "");
+  const { blockedUntil } = usage;
   const inherited = { ...rule, ...usage.fromPlan };
   const send = async (fields: FormData): Promise<void> => {
     const { policies } = writer.client();
@@ -68,9 +69,13 @@ export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: D
     else {
       const { remaining, enforce } = await policies.reset(policy, subject, options);
       if (enforce && remaining === 0n)
-        return onDone("Reset, but slots, holds or a limit of 0 still block the subject.");
+        return onDone("Reset, but slots, holds or a limit of 0 still leave the subject nothing.");
     }
-    onDone(done);
+    onDone(
+      change !== "reset" && blockedUntil
+        ? `${done} The timed block stays until you reset the usage, or it ends.`
+        : done,
+    );
   };
   return (
     <Dialog title={`${title} ${formatSubject(subject)} in ${policy}`} onClose={callbacks.onClose}>
@@ -82,6 +87,14 @@ export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: D
         {...callbacks}
       >
         <p>{effect}</p>
+        {blockedUntil !== undefined && (
+          <p class="change-caution">
+            The subject is blocked until {formatTimestamp(blockedUntil)}.{" "}
+            {change === "reset"
+              ? "The reset lifts this block."
+              : "Changing the override does not lift this block, but Reset does."}
+          </p>
+        )}
         {change !== "reset" && (
           <WriteOff {...{ policy, usage }} max={max ? (parseInteger(max) ?? usage.limit) : inherited.max} />
         )}

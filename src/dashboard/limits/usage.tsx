@@ -6,7 +6,7 @@ import { usePermissions } from "../app/permissions.ts";
 import { counterAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
 import { formatInteger, formatTimestamp } from "../format.ts";
-import { type LimitUsage, sumOverage } from "./read-usage.ts";
+import { isBlockedByOverride, type LimitUsage, sumOverage } from "./read-usage.ts";
 
 interface Part {
   readonly name: "allowance" | "credit" | "overage";
@@ -80,7 +80,8 @@ export function UsageBar(usage: LimitUsage): VNode {
   );
 }
 
-export function Usage(usage: LimitUsage): VNode {
+/** `hidesSources` omits the tags for a plan and an override. */
+export function Usage({ hidesSources, ...usage }: LimitUsage & { readonly hidesSources?: true }): VNode {
   const { used, held = 0n, earlierOverage, resetAfterMs, enforce, override, fromPlan, key } = usage;
   const [headline, left] = summarizeUsage(usage);
   const readsCounter = usePermissions()?.may("read", key ?? "") === true;
@@ -116,14 +117,19 @@ export function Usage(usage: LimitUsage): VNode {
           </span>
         )}
         {key !== undefined && readsCounter && <Link href={counterAddress(key)}>Counter</Link>}
-        {fromPlan !== undefined && <span class="tag">plan</span>}
-        {override !== undefined && (
+        {fromPlan !== undefined && !hidesSources && <span class="tag">plan</span>}
+        {override !== undefined && !hidesSources && (
           <span class="tag" data-tone="busy">
             override
           </span>
         )}
+        {isBlockedByOverride(usage) && (
+          <span class="tag" data-tone="bad">
+            blocked by a limit of 0
+          </span>
+        )}
         {usage.blockedUntil !== undefined && (
-          <span class="tag" data-tone="warn">
+          <span class="tag" data-tone="bad">
             blocked until {formatTimestamp(usage.blockedUntil)}
           </span>
         )}

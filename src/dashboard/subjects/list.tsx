@@ -9,7 +9,7 @@ import type {
   SubjectLimit,
 } from "../../client/index.ts";
 import { Table } from "../app/table.tsx";
-import { sumOverage } from "../limits/read-usage.ts";
+import { isBlocked, sumOverage } from "../limits/read-usage.ts";
 import { SubjectName } from "../limits/refused.tsx";
 import { summarizeUsage, UsageBar } from "../limits/usage.tsx";
 
@@ -18,7 +18,7 @@ const ROWS_MAX = 20;
 /** A search within a plan reads at most this many names. */
 const NAMES_MAX = 20_000;
 
-type Limit = SubjectLimit & { readonly isBlocked: boolean };
+type Limit = SubjectLimit & { readonly isUsedUp: boolean };
 /** Without `limits`, the plan is unknown too. */
 type Row = FoundSubjects["subjects"][number] & Pick<Subject, "plan"> & { readonly limits?: readonly Limit[] };
 
@@ -51,7 +51,7 @@ export async function findSubjects(
     const { limits, ...row } = await client.subjects.get(subject, options);
     const mark = async (limit: SubjectLimit) => ({
       ...limit,
-      isBlocked: await isBlocked(client, limit, options),
+      isUsedUp: await isUsedUp(client, limit, options),
     });
     return { ...row, limits: await Promise.all(limits.map(mark)) };
   };
@@ -61,14 +61,10 @@ export async function findSubjects(
 }
 
 /** A limit of 0 without usage belongs to a feature that the subject does not have, unless the subject has had credit. */
-async function isBlocked(
-  client: RaftallyClient,
-  limit: SubjectLimit,
-  options: CallOptions,
-): Promise<boolean> {
-  const { policy, subject, per, remaining, enforce, used, held = 0n, blockedUntil, source } = limit;
-  if (!enforce || remaining > 0n) return blockedUntil !== undefined;
-  if (blockedUntil !== undefined || used + held > 0n || source === "override") return true;
+async function isUsedUp(client: RaftallyClient, limit: SubjectLimit, options: CallOptions): Promise<boolean> {
+  const { policy, subject, per, remaining, enforce, used, held = 0n } = limit;
+  if (!enforce || remaining > 0n) return false;
+  if (used + held > 0n) return true;
   return per !== undefined && (await client.grants.list(policy, subject, options)).length > 0;
 }
 
@@ -78,7 +74,8 @@ export function SubjectList({ subjects }: { readonly subjects: readonly Row[] })
     sumOverage(limit) > 0n ||
     limit.held !== undefined ||
     limit.grants.length > 0 ||
-    limit.isBlocked;
+    limit.isUsedUp ||
+    isBlocked(limit);
   return (
     <Table
       label="Subjects"
@@ -102,16 +99,29 @@ export function SubjectList({ subjects }: { readonly subjects: readonly Row[] })
             {limits?.some(isShown) === false && <span class="faint">none</span>}
           </div>
         ),
-        Blocked: ({ limits }) => {
-          const names = limits?.flatMap((limit) => (limit.isBlocked ? limit.policy : [])).join(", ") ?? "";
-          if (names === "") return limits ? "–" : "?";
-          return (
-            <span class="tag" data-tone="warn">
-              by {names}
-            </span>
-          );
-        },
+        Status: ({ limits }) => (limits ? <Status limits={limits} /> : "?"),
       }}
     />
+  );
+}
+
+function Status({ limits }: { readonly limits: readonly Limit[] }): VNode {
+  const listNames = (some: readonly Limit[]): string => some.map(({ policy }) => policy).join(", ");
+  const blocking = listNames(limits.filter(isBlocked));
+  const usedUp = listNames(limits.filter((limit) => limit.isUsedUp && !isBlocked(limit)));
+  if (blocking === "" && usedUp === "") return <>–</>;
+  return (
+    <div class="one-pager">
+      {blocking && (
+        <span class="tag" data-tone="bad">
+          blocked by {blocking}
+        </span>
+      )}
+      {usedUp && (
+        <span class="tag" data-tone="warn">
+          {usedUp} used up
+        </span>
+      )}
+    </div>
   );
 }

@@ -95,7 +95,7 @@ function NothingStored({ name }: { readonly name: string }): VNode | null {
 }
 
 /** `source` replaces the tags for a plan and an override, which need not have set the limit. */
-function Limit({ policy, source, per, window, fromPlan, override, ...usage }: SubjectLimit): VNode {
+function Limit({ policy, source, per, window, ...usage }: SubjectLimit): VNode {
   const isPrepaid = per && usage.enforce && usage.limit === 0n && !usage.maxOverage && source !== "override";
   const span = (per ?? window) ? `per ${per ?? window}` : "at once";
   return (
@@ -106,7 +106,7 @@ function Limit({ policy, source, per, window, fromPlan, override, ...usage }: Su
           {isPrepaid ? "credit only" : span}, set by the {source}
         </span>
       </h3>
-      <Usage {...usage} />
+      <Usage {...usage} hidesSources />
     </div>
   );
 }
