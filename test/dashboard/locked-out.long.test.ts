@@ -2,6 +2,7 @@
 
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, expect, it, onTestFinished } from "vitest";
+import { RaftallyClient } from "../../src/client/index.ts";
 import { adviseStranger } from "../../src/node/access/strangers.ts";
 import { startTestNode } from "../../src/testing/index.ts";
 import { OPERATOR_TOKEN, startPausedNode } from "../client/paused-node.ts";
@@ -80,7 +81,15 @@ it(
     await verdict(operator, /1 of 1 node/);
     await operator.locator("#pause", { hasText: /\d{4}-\d\d-\d\d/ }).waitFor();
 
+    await operator.locator("#findings-card", { hasText: "paused" }).waitFor();
+    await visitor.locator("#pause").getByRole("link").click();
+    await visitor.locator("#repair-and-resume:target").waitFor();
+    await visitor.goBack();
+    await visitor.locator("#pause").waitFor();
+    expect(await visitor.getByRole("button", { name: "Close" }).count()).toBe(0);
+
     await resume();
+    await operator.locator("#findings-card", { hasText: "paused" }).waitFor({ state: "detached" });
     for (const page of [visitor, operator]) {
       await page.locator("#pause").waitFor({ state: "detached" });
       await verdict(page, /1 of 1 node/);
@@ -88,3 +97,51 @@ it(
     }
   },
 );
+
+it(
+  "closes the sign-in form with Close or Escape, unless the page has nothing else to show",
+  LONG,
+  async (context) => {
+    await stage.begin(context);
+    const node = await startTestNode();
+    onTestFinished(() => node.stop());
+    const { page } = await stage.open(`${node.url}/operations`);
+    const field = page.getByLabel("Token", { exact: true });
+    const close = page.locator("#access").getByRole("button", { name: "Close" });
+    await page.locator("#sign").click();
+    await field.press("Escape");
+    await field.waitFor({ state: "detached" });
+    expect(await page.evaluate(() => document.activeElement?.id)).toBe("sign");
+
+    const client = new RaftallyClient({ urls: [node.url], token: node.token, discoverMs: 0 });
+    await client.setAccess({ read: ["views:"] });
+    await page.goto(node.url);
+    await page.locator("#list-card").waitFor();
+    await close.click();
+    await field.waitFor({ state: "detached" });
+    await page.locator("#sign").click();
+    await field.waitFor();
+
+    await client.setAccess({});
+    await page.reload();
+    await field.waitFor();
+    await close.waitFor({ state: "detached" });
+  },
+);
+
+it("names the token's rate limit if that prevents the sign-in", LONG, async (context) => {
+  await stage.begin(context);
+  const node = await startTestNode();
+  onTestFinished(() => node.stop());
+  const client = new RaftallyClient({ urls: [node.url], token: node.token, discoverMs: 0 });
+  const { token } = await client.createToken(
+    "slow",
+    { read: [""] },
+    { rateLimit: { requests: 1, seconds: 3_600 } },
+  );
+  await client.setAccess({});
+  await fetch(`${node.url}/v1/counters`, { headers: { authorization: `Bearer ${token}` } });
+  const { page } = await stage.open(node.url);
+  await signIn(page, token);
+  expect(await awaitText(page.locator("#access-problem"))).toMatch(/rate limit.* 3600 s .*token.* 3\d{3} s/);
+});

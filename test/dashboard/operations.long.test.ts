@@ -5,11 +5,14 @@ import { join } from "node:path";
 import { Redis } from "ioredis";
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, expect, it, onTestFinished } from "vitest";
-import { NodeClient } from "../../src/client/index.ts";
+import { NodeClient, RaftallyClient } from "../../src/client/index.ts";
+import { operatorToken } from "../../src/node/access/index.ts";
 import { raftally } from "../cli/terminal.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 import { Authority } from "../support/certificates.ts";
 import { type HiddenNode, SECRET, startBalancer, startHiddenNodes } from "../support/one-address.ts";
+import { until } from "../support/until.ts";
+import { Receiver } from "../support/webhook-receiver.ts";
 import { violations } from "./axe.ts";
 import { Stage } from "./stage.ts";
 
@@ -61,9 +64,12 @@ async function checkAgain(page: Page, code: string): Promise<void> {
     .toContain(code);
 }
 
-/** Leaves out the findings that depend on the load and the disk of the test machine. */
 async function findingCodes(page: Page): Promise<readonly string[]> {
-  const codes = await page.locator(".ops-finding-head code").allTextContents();
+  return withoutMachineFindings(await page.locator(".ops-finding-head code").allTextContents());
+}
+
+/** Leaves out the findings that depend on the load and the disk of the test machine. */
+function withoutMachineFindings(codes: readonly string[]): readonly string[] {
   return codes.filter(
     (code) => !["slow-fsync", "slow-node", "disk-nearly-full", "short-timeout"].includes(code),
   );
@@ -212,4 +218,56 @@ it("works over https with 100,000 counters, and with open access requires sign-i
   await proxied.page.locator("#backups-card", { hasText: "Overdue by" }).waitFor();
   await proxied.page.locator("#doctor-card", { hasText: "Asked 3 nodes" }).waitFor();
   expect(await violations(proxied.page)).toEqual([]);
+});
+
+it("reports the findings of raftally doctor, and a failing webhook even without a token", {
+  timeout: 300_000,
+}, async (context) => {
+  await stage.begin(context);
+  const [node] = await startHiddenNodes({ size: 1, advertised: "own", writes: "redirect" });
+  const url = node?.url ?? "";
+  const token = operatorToken(SECRET);
+  const client = new RaftallyClient({ urls: [url], token, timeoutMs: 60_000 });
+  const receiver = await Receiver.start();
+  receiver.respond = () => 503;
+  receiver.secret = (await client.webhooks.add(receiver.url)).secret;
+  await client.policies.put("tokens", { max: 10, per: "month", notifyAt: [50] });
+  await client.limit({ policy: "tokens", subject: "acme", cost: 6 });
+  await until(async () => (await client.webhooks.list())[0]?.state === "behind", "the webhook fails");
+
+  const { page } = await stage.open(`${url}/operations/?from=chat`);
+  const finding = page.locator(".ops-findings li", { hasText: "webhook-behind" });
+  await checkAgain(page, "webhook-behind");
+  expect(page.url()).toBe(`${url}/operations?from=chat`);
+  expect(await finding.textContent()).toContain("HTTP 503");
+  await page.getByRole("button", { name: "Sign in" }).click();
+  await signIn(page, token);
+  await finding.filter({ hasText: "parked" }).waitFor();
+  const { out } = await raftally(["doctor", "--json", "--url", url], { RAFTALLY_TOKEN: token });
+  const codes = JSON.parse(out).findings.map(({ code }: { code: string }) => code);
+  expect(await findingCodes(page)).toEqual(withoutMachineFindings(codes));
+});
+
+it("explains an outage on each card in one sentence, without the client's attempts", {
+  timeout: 300_000,
+}, async (context) => {
+  await stage.begin(context);
+  const nodes = await startHiddenNodes({ size: 3, advertised: "own", writes: "redirect" });
+  const { page } = await stage.open(`${nodes[0]?.url}/operations`);
+  await page.getByRole("button", { name: "Sign in" }).click();
+  await signIn(page, operatorToken(SECRET));
+  await page.locator("#tokens-card", { hasText: "--anonymous-from" }).waitFor();
+  for (const stopped of [nodes.slice(1), nodes.slice(0, 1)]) {
+    for (const node of stopped) node.process.child.kill("SIGKILL");
+    await Promise.all(stopped.map((node) => node.process.ended));
+    await page.getByRole("link", { name: "Limits" }).click();
+    await page.getByRole("link", { name: "Operations" }).click();
+    for (const card of ["tokens", "webhooks", "changes"]) {
+      const alert = page.locator(`#${card}-card`).getByRole("alert");
+      expect(await alert.textContent({ timeout: 60_000 })).toMatch(/^The cluster is unavailable/);
+    }
+    expect((await page.getByRole("alert").allTextContents()).join()).not.toMatch(
+      /http:|fetch|attempt|[A-Z]_[A-Z]/,
+    );
+  }
 });

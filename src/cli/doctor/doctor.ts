@@ -6,31 +6,27 @@ import {
   describeBackupLog,
   describeUrlProblems,
   findLatestBackupLog,
-  judgeCluster,
   type NodePoll,
   PAUSED_FINDING,
+  runChecks,
   sectionFile,
   sectionPath,
   summary,
 } from "../../client/doctor/index.ts";
-import { printExact } from "../../client/index.ts";
+import { printExact, RaftallyClient } from "../../client/index.ts";
 import type { DOCTOR_OPTIONS } from "../lazy-options.ts";
 import { EXIT, type ParsedBy, printable, type Terminal, withLocalNodes, wrap } from "../shared/index.ts";
 import { PAUSED_REASON, pollCluster } from "../survey/index.ts";
 import { type Examined, examineDirectory, NOTHING } from "./examine.ts";
-import { operatorFindings } from "./operator-checks.ts";
 
 export async function doctor(parsed: ParsedBy<typeof DOCTOR_OPTIONS>, terminal: Terminal): Promise<number> {
   const { data, url, timeout, json, token } = parsed.values;
   const hasData = parsed.source("data") !== "default";
   const hasUrl = parsed.source("url") !== "default" || !hasData;
   const nodes = hasUrl ? await pollCluster(withLocalNodes(url, data), timeout, token) : [];
-  const cluster = hasUrl ? await examineCluster(nodes, url, timeout) : NOTHING;
+  const cluster = hasUrl ? await examineCluster(nodes, url, timeout, token) : NOTHING;
   const directory = hasData ? await examineDirectory(data, nodes) : NOTHING;
-  const settings = await operatorFindings(nodes, timeout, token);
-  // An operator's findings name the tokens that expire, so they replace the finding from the metrics.
-  const general = cluster.findings.filter(({ code }) => settings.every((named) => named.code !== code));
-  const findings = [...general, ...settings, ...directory.findings];
+  const findings = [...cluster.findings, ...directory.findings];
   const unchecked = [...cluster.unchecked, ...directory.unchecked];
   const wrong = findings.filter(({ severity }) => severity !== "note");
   const isInconclusive = unchecked.length > 0 && wrong.length === 0;
@@ -51,6 +47,7 @@ async function examineCluster(
   nodes: readonly NodePoll[],
   urls: readonly string[],
   timeoutMs: number,
+  token: string | undefined,
 ): Promise<Examined> {
   // A node that is starting or joining may respond meanwhile, but its status would suggest that the others are down.
   if (nodes.some(({ reason }) => reason === PAUSED_REASON)) {
@@ -76,7 +73,10 @@ async function examineCluster(
     seen.push("No backups are scheduled. To schedule them, run raftally backup --every as a service.");
   const backupLog = findLatestBackupLog(nodes);
   if (backupLog !== undefined) seen.push(describeBackupLog(backupLog));
-  return { findings: judgeCluster(nodes, urls), seen, unchecked: [] };
+  const running = new Set(nodes.filter(({ status }) => status?.state === "running").map(({ url }) => url));
+  const connect =
+    token === undefined ? undefined : () => new RaftallyClient({ urls: [...running], token, timeoutMs });
+  return { findings: await runChecks(nodes, { urls, connect }), seen, unchecked: [] };
 }
 
 const STUCK =

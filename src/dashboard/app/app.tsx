@@ -17,14 +17,16 @@ export function App(): VNode {
   const route = useRoute();
   const { state, refused, tokenExpired, lockedOut, statusDenied, beyondLoopback } = useAccess();
   const isExposed = ["network", "anywhere"].includes(useAnonymousFrom()) && beyondLoopback;
-  const [isFormRequested, setFormRequested] = useState(false);
   const isSignedIn = state === "signedIn";
   const permissions = usePermissions();
   const readsCounters = (permissions?.prefixes("read").length ?? 0) > 0;
   const isSupport = isSignedIn && permissions?.helpsOnlyCustomers === true;
   const seesNodes = useCluster(({ nodes }) => !statusDenied || nodes.some(({ fresh }) => fresh));
   const showsNothing = lockedOut || (!seesNodes && !readsCounters);
-  const showsForm = !isSignedIn && (refused || tokenExpired || lockedOut || isFormRequested);
+  const [form, setForm] = useSignInForm();
+  const isNeeded = refused || tokenExpired;
+  const showsForm =
+    !isSignedIn && (form === "requested" || lockedOut || (isNeeded && (form !== "closed" || showsNothing)));
   // While no token is required, only the management of tokens needs one.
   const offersSignIn = state === "required" || (state === "open" && route.view === "operations");
   const hasNoClusterView = !seesNodes && route.view === "cluster";
@@ -45,13 +47,18 @@ export function App(): VNode {
       </a>
       <Header route={route}>
         {isSignedIn && <SignButton label="Sign out" onClick={signOut} />}
-        {offersSignIn && !showsForm && <SignButton label="Sign in" onClick={() => setFormRequested(true)} />}
+        {offersSignIn && !showsForm && <SignButton label="Sign in" onClick={() => setForm("requested")} />}
       </Header>
       <main class="page" id="main" tabIndex={-1}>
         <section id="access" aria-label="Access">
           <PastCard />
           <PauseCard />
-          {showsForm && <SignIn takesFocus={showsNothing || isFormRequested} />}
+          {showsForm && (
+            <SignIn
+              takesFocus={showsNothing || form === "requested"}
+              onClose={showsNothing ? undefined : () => setForm("closed")}
+            />
+          )}
           {state === "open" && isExposed && (
             <p class="access-note" role="note">
               Anyone who can reach this cluster can change every counter.{" "}
@@ -68,6 +75,20 @@ export function App(): VNode {
       <Footer />
     </>
   );
+}
+
+type FormChoice = "requested" | "closed" | undefined;
+
+/** Whether the user has opened or closed the sign-in form since the last sign-in. */
+function useSignInForm(): readonly [FormChoice, (choice: FormChoice) => void] {
+  const isSignedIn = useAccess().state === "signedIn";
+  const [choice, setChoice] = useState<FormChoice>();
+  useLayoutEffect(() => setChoice(undefined), [isSignedIn]);
+  useLayoutEffect(() => {
+    // The focused field has disappeared.
+    if (choice === "closed") (document.getElementById("sign") ?? document.getElementById("main"))?.focus();
+  }, [choice]);
+  return [choice, setChoice];
 }
 
 /** Reloads the page, so that no data that was read with the token stays. */

@@ -16,7 +16,9 @@ export function PauseCard(): VNode | null {
       <p>
         It was restored or recovered, and may lack its latest writes
         {restoredFrom !== undefined && `, from ${restoredFrom} on`}. It serves only the operator token, and
-        sends no webhook, until the operator has repaired it and runs <code>raftally resume</code>.
+        sends no webhook, until the operator has{" "}
+        <a href="./docs/operations/backups#repair-and-resume">repaired it</a> and runs{" "}
+        <code>raftally resume</code>.
       </p>
     </div>
   );

@@ -6,6 +6,7 @@ export function ReadStatus({ data, error }: Read<unknown>): VNode | null {
   return (
     <p class="ops-problem" role="alert">
       {error}
+      {data !== undefined && " This may be out of date."}
     </p>
   );
 }

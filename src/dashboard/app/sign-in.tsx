@@ -4,8 +4,14 @@ import { useAccess, useServices } from "./services.ts";
 
 const EXPIRED = "The cluster does not know your token any more. It has expired, or it was revoked.";
 
-/** @param takesFocus - whether the field gets the keyboard focus when the form appears. */
-export function SignIn({ takesFocus }: { readonly takesFocus: boolean }): VNode {
+interface SignInProps {
+  /** Whether the field gets the keyboard focus when the form appears. */
+  readonly takesFocus: boolean;
+  /** Undefined if the page has nothing else to show. */
+  readonly onClose: (() => void) | undefined;
+}
+
+export function SignIn({ takesFocus, onClose }: SignInProps): VNode {
   const { access } = useServices();
   const { state, advice, lockedOut, tokenExpired } = useAccess();
   const field = useRef<HTMLInputElement>(null);
@@ -27,7 +33,12 @@ export function SignIn({ takesFocus }: { readonly takesFocus: boolean }): VNode 
     else field.current?.select();
   };
   return (
-    <form class="card access" aria-labelledby="access-heading" onSubmit={submit}>
+    <form
+      class="card access"
+      aria-labelledby="access-heading"
+      onSubmit={submit}
+      onKeyDown={({ key }) => key === "Escape" && onClose?.()}
+    >
       <h2 id="access-heading">
         {state === "open" || lockedOut ? "Sign in" : "This cluster requires a token"}
       </h2>
@@ -47,6 +58,11 @@ export function SignIn({ takesFocus }: { readonly takesFocus: boolean }): VNode 
         <button class="button primary" type="submit" aria-disabled={isBusy ? "true" : undefined}>
           Sign in
         </button>
+        {onClose && (
+          <button class="button" type="button" onClick={onClose}>
+            Close
+          </button>
+        )}
       </div>
       <p class="access-problem" id="access-problem" role="alert">
         {problem}

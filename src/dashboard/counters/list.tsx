@@ -22,6 +22,7 @@ import {
 import { useListRead } from "./list-refresh.ts";
 import { SearchField, SearchHint } from "./list-search.tsx";
 import { formatCounters, ListTable } from "./list-table.tsx";
+import { describeError } from "./use-read.ts";
 
 const ROWS_PAUSE_MS = 1_000;
 const TOTALS_PAUSE_MS = 3_000;
@@ -106,7 +107,7 @@ function describeState({ data, error, isLoading }: Polled<Listing>, query: ListQ
     return "The node could not scan these counters in time. Search for a longer prefix, or sort by key.";
   }
   if (error !== undefined)
-    return `The list could not be ${data === undefined ? "read" : "refreshed"}: ${visible(error.message)}`;
+    return `The list could not be ${data === undefined ? "read" : "refreshed"}. ${describeError(error)}`;
   if (data === undefined || isLoading) return data === undefined || data.rows.length === 0 ? "Loading…" : "";
   if (data.ageMs > OUTDATED_MS)
     return "The node has no contact with a leader, so this list may be out of date.";

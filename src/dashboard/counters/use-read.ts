@@ -1,5 +1,13 @@
 import { visible } from "../../base/index.ts";
-import { type CallOptions, type RaftallyClient, Refused } from "../../client/index.ts";
+import {
+  BadResponse,
+  type CallOptions,
+  type FailureCode,
+  NoResponse,
+  type RaftallyClient,
+  Refused,
+  Unavailable,
+} from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
 import { usePoll } from "../app/use-poll.ts";
 import { isDenied } from "../live/access.ts";
@@ -35,7 +43,23 @@ export function useRead<T>(plan: {
   return [isLoading ? {} : { data, error: error && describeError(error) }, refresh];
 }
 
+const OUTAGE = "The cluster is unavailable: this page reaches no node that has a leader.";
+const RATE_LIMITED = "This page has exceeded the request rate limit of its token or address.";
+
+/** The client's own message lists each attempt with its URL, which suits a log but not a page. */
+const UNAVAILABLE: Readonly<Partial<Record<FailureCode, string>>> = {
+  UNREACHABLE: OUTAGE,
+  UNEXPECTED_ANSWER: OUTAGE,
+  NO_LEADER: OUTAGE,
+  OVERLOADED: "The cluster is overloaded.",
+  TOO_MANY_REQUESTS: RATE_LIMITED,
+};
+
 export function describeError(error: unknown): string {
+  const known = error instanceof Unavailable ? UNAVAILABLE[error.code] : undefined;
+  if (known !== undefined) return known;
+  if (error instanceof BadResponse && error.status === 429) return RATE_LIMITED;
+  if (error instanceof NoResponse || (error instanceof BadResponse && error.status > 500)) return OUTAGE;
   const text = visible(error instanceof Error ? error.message : String(error));
   return text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : ".");
 }

@@ -4,15 +4,15 @@ import { useEffect } from "preact/hooks";
 import {
   type Finding,
   findMembers,
-  judgeAnonymous,
-  judgeCluster,
   type NodePoll,
+  PAUSED_FINDING,
   type Poller,
   pollNodes,
+  runChecks,
   type StatusResult,
   summary,
 } from "../../client/doctor/index.ts";
-import { NodeClient, NoResponse, RaftallyError } from "../../client/index.ts";
+import { NodeClient, NoResponse } from "../../client/index.ts";
 import { type Services, useCluster, useServices } from "../app/services.ts";
 import { type Polled, usePoll } from "../app/use-poll.ts";
 import { listSlowNodes } from "../model/notes.ts";
@@ -24,6 +24,8 @@ export interface Examination {
   /** The nodes that are running, but whose status the page could not get. */
   readonly unexamined: readonly string[];
   readonly polls: readonly NodePoll[];
+  /** False if the page may not list tokens and webhooks. */
+  readonly isComplete: boolean;
 }
 
 const TIMEOUT_MS = 4_000;
@@ -52,6 +54,11 @@ export function useExamination(managesTokens: boolean): Polled<Examination> {
       `${leader?.id} ${nodes.filter(({ fresh }) => fresh).length} ${listSlowNodes(nodes).length}`,
   );
   useEffect(examination.refresh, [state]);
+  // Status snapshots do not show a resume, so the checks repeat while the cluster is paused.
+  const isPaused = examination.data?.findings.some(({ code }) => code === PAUSED_FINDING.code);
+  useEffect(() => {
+    if (isPaused) examination.refresh();
+  }, [examination.atMs]);
   return examination;
 }
 
@@ -64,18 +71,18 @@ async function examine(
   const poller = createPoller(services, signal);
   const polls = await pollNodes(await fetchStatuses(services.store.get(), poller), poller);
   if (polls.every(({ status }) => status === undefined)) throw new Error("No node responds.");
-  const findings = judgeCluster(polls, []);
-  const hasLeader = polls.some(({ status }) => status?.role === "leader");
-  const anonymous = managesTokens && hasLeader ? await anonymousFindings(services, signal) : [];
+  const connect = managesTokens ? () => services.writer.client() : undefined;
+  const findings = await runChecks(polls, { urls: [], connect, signal, timeoutMs: TIMEOUT_MS });
   const unexamined = findings.filter(
     ({ code, about }) =>
       code === "unreachable-from-here" && polls.every(({ status }) => status?.id !== about),
   );
   return {
     summary: summary(polls),
-    findings: [...findings.filter(({ code }) => !LOCATION_CODES.includes(code)), ...anonymous],
+    findings: findings.filter(({ code }) => !LOCATION_CODES.includes(code)),
     unexamined: unexamined.map(({ about }) => about),
     polls,
+    isComplete: managesTokens,
   };
 }
 
@@ -108,13 +115,4 @@ async function fetchStatuses(view: ClusterView, poller: Poller): Promise<readonl
   return found
     .filter((result) => findId(result) !== "")
     .toSorted((a, b) => findId(a).localeCompare(findId(b)));
-}
-
-async function anonymousFindings({ writer }: Services, signal: AbortSignal): Promise<readonly Finding[]> {
-  try {
-    return judgeAnonymous((await writer.client().tokens({ signal, timeoutMs: TIMEOUT_MS })).anyone);
-  } catch (error) {
-    if (error instanceof RaftallyError) return [];
-    throw error;
-  }
 }

@@ -47,12 +47,13 @@ export function summarize(findings: readonly Finding[]): { readonly text: string
     return length === 0 ? [] : [countOf(length, severity)];
   };
   const problems = [...count("fault"), ...count("warning")];
-  if (problems.length === 0) return { text: "No problems found", tone: "good" };
+  if (problems.length === 0)
+    return { text: ["No problems found", ...count("note")].join(", "), tone: "good" };
   return { text: formatList(problems), tone: count("fault").length > 0 ? "bad" : "warn" };
 }
 
 function Report({ examination }: { readonly examination: Examination }): VNode {
-  const { summary, findings, unexamined, polls } = examination;
+  const { summary, findings, unexamined, polls, isComplete } = examination;
   const { text, tone } = summarize(findings);
   const unmeasured = polls.flatMap(({ status, diskSpace }) =>
     status?.state === "running" && diskSpace === undefined ? status.id : [],
@@ -75,6 +76,7 @@ function Report({ examination }: { readonly examination: Examination }): VNode {
           read <code>/metrics</code>.
         </p>
       )}
+      {!isComplete && <p>Sign in with the operator token for the full checks of webhooks and API tokens.</p>}
       {findings.length > 0 && (
         <ul class="ops-findings">
           {findings.map((finding, index) => (
@@ -87,7 +89,7 @@ function Report({ examination }: { readonly examination: Examination }): VNode {
 }
 
 function FindingItem({ finding }: { readonly finding: Finding }): VNode {
-  const { code, severity, about, what, todo, section } = finding;
+  const { code, severity, about, what, todo, command, section } = finding;
   const { label, tone } = SEVERITIES[severity];
   return (
     <li data-tone={tone}>
@@ -100,7 +102,7 @@ function FindingItem({ finding }: { readonly finding: Finding }): VNode {
       </p>
       <p>{visible(what)}</p>
       <p>
-        <strong>What to do:</strong> {visible(todo)}{" "}
+        <strong>What to do:</strong> {visible(todo)} {command && <code>{visible(command)}</code>}{" "}
         <a href={`.${sectionPath(section)}`} target="_blank" rel="noopener">
           Manual: {section}
         </a>

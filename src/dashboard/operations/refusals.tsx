@@ -4,6 +4,7 @@ import type { VNode } from "preact";
 import { Card } from "../app/card.tsx";
 import { Table } from "../app/table.tsx";
 import type { Polled } from "../app/use-poll.ts";
+import { describeError } from "../counters/use-read.ts";
 import { formatInteger, formatList, formatTimestamp } from "../format.ts";
 import type { Examination } from "./examine.ts";
 
@@ -24,7 +25,7 @@ export function RefusalsCard({ examination }: { readonly examination: Polled<Exa
   const scope = value !== undefined && <p>On {nodes}, since each node started</p>;
   return (
     <Card name="refusals" title="Refused Redis commands" actions={scope}>
-      {value === undefined && <p class="faint">{error?.message ?? "Loading…"}</p>}
+      {value === undefined && <p class="faint">{error ? describeError(error) : "Loading…"}</p>}
       {value !== undefined && rows.length === 0 && <p class="faint">No Redis command has been refused.</p>}
       <Table
         label="Refused commands"

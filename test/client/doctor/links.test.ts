@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { NO_CONNECTION_REASON } from "../../../src/base/index.ts";
-import { judgeCluster, type NodePoll } from "../../../src/client/doctor/index.ts";
+import { judgeCluster } from "../../../src/client/doctor/cluster.ts";
+import type { NodePoll } from "../../../src/client/doctor/index.ts";
 
 const VOTERS = ["n1", "n2", "n3"];
 

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Metrics } from "../../../src/api/index.ts";
-import { judgeCluster, type Poller, pollNodes, type StatusResult } from "../../../src/client/doctor/index.ts";
+import { judgeCluster } from "../../../src/client/doctor/cluster.ts";
+import { type Poller, pollNodes, type StatusResult } from "../../../src/client/doctor/index.ts";
 import { NodeClient } from "../../../src/client/index.ts";
 import { Shedding } from "../../../src/node/connections/index.ts";
 import { makeBench } from "../../api/kits/kit.ts";
