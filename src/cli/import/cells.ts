@@ -2,6 +2,7 @@
 
 import { parse } from "csv-parse";
 import { COLUMNS_MAX, tooWide } from "./columns.ts";
+import { findZeroDashes } from "./dashes.ts";
 import { ImportError } from "./findings.ts";
 import { type Source, splitLines, TEXT_BYTES_MAX } from "./source.ts";
 
@@ -46,6 +47,8 @@ export interface Cells {
   readonly cells: readonly string[];
   /** The line on which the row starts. */
   readonly line: number;
+  /** The indexes of the cells in which Excel has written 0 as a dash. */
+  readonly zeroDashes?: readonly number[] | undefined;
 }
 
 const LIKE_A_NUMBER = /^\s*[-+\u2212]?[0-9][0-9.,'\u2019\s]*$/;
@@ -105,7 +108,8 @@ export async function sampleRows(beginning: string, separator: Separator): Promi
     yield beginning;
   };
   try {
-    for await (const some of split(text(), separator, true)) found.push(...some);
+    for await (const some of split(text(), separator, { hasQuotes: true, findsDashes: false }))
+      found.push(...some);
   } catch (error) {
     // Ignore a CSV error. The text is only the beginning of the file and may end inside a quoted cell, or `separator`
     // may be the wrong guess.
@@ -122,8 +126,9 @@ export async function sampleRows(beginning: string, separator: Separator): Promi
 export async function* readCells(
   source: Source,
   separator: Separator,
+  findsDashes: boolean,
 ): AsyncGenerator<readonly Cells[], void, void> {
-  for await (const rows of split(source.text(), separator, source.hasQuotes)) {
+  for await (const rows of split(source.text(), separator, { hasQuotes: source.hasQuotes, findsDashes })) {
     refuseWide(rows);
     yield rows;
   }
@@ -141,10 +146,10 @@ export function isDelimiter(separator: Separator): boolean {
 function split(
   text: AsyncIterable<string>,
   separator: Separator,
-  hasQuotes: boolean,
+  { hasQuotes, findsDashes }: { readonly hasQuotes: boolean; readonly findsDashes: boolean },
 ): AsyncIterable<readonly Cells[]> {
-  if (hasQuotes && isDelimiter(separator)) return splitQuoted(text, separator);
-  return splitPlain(text, SPLITTERS[separator] ?? ((line) => line.split(separator, CELLS_MAX)));
+  if (hasQuotes && isDelimiter(separator)) return splitQuoted(text, separator, findsDashes);
+  return splitPlain(text, separator, findsDashes);
 }
 
 const QUOTES: Readonly<Record<string, string>> = {
@@ -156,9 +161,11 @@ const QUOTES: Readonly<Record<string, string>> = {
 async function* splitQuoted(
   text: AsyncIterable<string>,
   separator: Separator,
+  findsDashes: boolean,
 ): AsyncGenerator<readonly Cells[], void, void> {
   const found: Cells[] = [];
-  let [lastLine, emptyLines] = [0, 0];
+  let lastLine = 0;
+  let emptyLines = 0;
   const nextLine = (empty: number): number => lastLine + 1 + empty - emptyLines;
   const parser = parse({
     delimiter: separator,
@@ -169,9 +176,14 @@ async function* splitQuoted(
     skip_empty_lines: true,
     // Spaces inside quotes are kept.
     trim: true,
-    on_record: (cells: string[], { lines, empty_lines }) => {
-      found.push({ cells, line: nextLine(empty_lines) });
-      [lastLine, emptyLines] = [lines, empty_lines];
+    raw: true,
+    on_record: (parsed: unknown, { lines, empty_lines }) => {
+      // The parser's types do not show that `raw` wraps each record.
+      const { record: cells, raw } = parsed as { readonly record: string[]; readonly raw: string };
+      const zeroDashes = findsDashes ? findZeroDashes(raw, cells, separator) : undefined;
+      found.push({ cells, line: nextLine(empty_lines), zeroDashes });
+      lastLine = lines;
+      emptyLines = empty_lines;
       // The record is already in `found`. Returning null keeps it out of the parser's output stream, which is never
       // read.
       return null;
@@ -207,13 +219,17 @@ async function* splitQuoted(
 /** A fast path for tables without quotes, five times as fast as the CSV parser. */
 async function* splitPlain(
   text: AsyncIterable<string>,
-  splitLine: (line: string) => readonly string[],
+  separator: Separator,
+  findsDashes: boolean,
 ): AsyncGenerator<readonly Cells[], void, void> {
+  const splitLine = SPLITTERS[separator] ?? ((one: string) => one.split(separator, CELLS_MAX));
   let line = 0;
   for await (const lines of splitLines(text)) {
     yield lines.flatMap((one) => {
       line += 1;
-      return one === "" ? [] : { cells: splitLine(one), line };
+      if (one === "") return [];
+      const cells = splitLine(one);
+      return { cells, line, zeroDashes: findsDashes ? findZeroDashes(one, cells, separator) : undefined };
     });
   }
 }

@@ -24,18 +24,28 @@ export function describeContent(cells: readonly string[]): Content {
   const kinds = cells.filter((cell) => !PLACEHOLDER.test(cell)).map(classify);
   const isMost = (...some: readonly string[]): boolean =>
     kinds.filter((kind) => some.includes(kind)).length * 2 > kinds.length;
+  const isNumeric = isMost("integer", "fraction") && !isRanking(cells);
   const numeric = isMost("fraction") ? "fraction" : "integer";
   const first = cells[0] === "0" ? 0 : 1;
   return {
-    kind: isMost("integer", "fraction") ? numeric : isMost("text") ? "text" : "other",
+    kind: isNumeric ? numeric : isMost("text") || isRanking(cells) ? "text" : "other",
     isDistinct: new Set(cells).size === cells.length,
     isRowNumber: cells.length > 1 && cells.every((cell, index) => cell === String(first + index)),
     isUnixTime: kinds.length > 0 && cells.every((cell) => UNIX_TIME.test(cell) || PLACEHOLDER.test(cell)),
   };
 }
 
+/** Whether the cells are ordinals that count up, as in `1.`, `2.`, `2.` and `4.`. */
+function isRanking(cells: readonly string[]): boolean {
+  const first = Number(cells[0]);
+  const fits = (cell: string, index: number): boolean =>
+    /^[0-9]+\.$/.test(cell) && Number(cell) >= first && Number(cell) <= first + index;
+  return cells.length > 0 && cells.every(fits);
+}
+
 function classify(cell: string): Content["kind"] {
-  const written = readNumber(cell);
+  // A thousands separator that could not be decoded must not turn a column of numbers into an ignored one.
+  const written = readNumber(cell.replace(/(?<=[0-9])\ufffd(?=[0-9]{3})/g, " "));
   const why = written.kind === "wrong" ? written.why : undefined;
   if (why === NO_NUMBER) return MEASURE.test(cell) ? "other" : "text";
   return why === FRACTION ? "fraction" : "integer";

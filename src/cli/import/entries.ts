@@ -35,6 +35,7 @@ export interface Invalid {
 export const FIX = "fix or remove the line";
 /** `suggestScale` replaces this advice once it has read the whole file. */
 export const OR_SCALE = ", or use --scale";
+export const WHICH_MARK = "--decimal-mark comma or --decimal-mark point";
 const NUMBER_ADVICE: Readonly<Record<string, string>> = {
   [FRACTION]: FIX + OR_SCALE,
   [ROUNDED]: "save the file again with all digits, in a number format without an exponent",
@@ -76,11 +77,13 @@ export function parseValue(text: string, mark: DecimalMark | undefined, scale?: 
     if (value >= INT64_MIN && value <= INT64_MAX) return value;
     return { why: `${quote(text)} does not fit into a signed 64-bit integer`, advice: FIX };
   }
+  if (/^[-\u2013\u2014]$/.test(text))
+    return { why: `${quote(text)} could mean 0 or an unknown value`, advice: "write 0, or remove the line" };
   if (value !== undefined) return { why: `${quote(text)} ${value}`, advice: NUMBER_ADVICE[value] ?? FIX };
   const { point, comma } = written.kind === "ambiguous" ? written : { point: undefined, comma: undefined };
   return {
     why: `${quote(text)} is ${comma ?? "a fraction"} with a decimal comma, but ${point ?? "a fraction"} with a decimal point`,
-    advice: "--decimal-mark comma or --decimal-mark point",
+    advice: WHICH_MARK,
   };
 }
 

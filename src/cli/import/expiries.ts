@@ -34,8 +34,8 @@ const NEVER = /^(?:null|\\N|none|never|infinity)$/i;
 const NUMBER = /^-?[0-9]+(?:\.[0-9]+)?$/;
 /** Releases up to 0.3.0 export a year after 9999 as `+012345`. PostgreSQL writes it as `12345`. */
 const YEAR_FIRST = /^(?<year>\+?[0-9]{5,6}|[0-9]{4})([-/])(?<month>[0-9]{1,2})\2(?<day>[0-9]{1,2})(?![0-9])/;
-/** A date with points always starts with the day. */
-const DAY_FIRST = /^(?<day>[0-9]{1,2})\.(?<month>[0-9]{1,2})\.(?<year>[0-9]{4})/;
+/** A date with points and a four-digit year always starts with the day. */
+const DAY_FIRST = /^(?<day>[0-9]{1,2})\.(?<month>[0-9]{1,2})\.(?<year>[0-9]{4}),?/;
 const MONTHS = "january february march april may june july august september october november december";
 /** Matches `3rd Feb 2031`, `03-Feb-2031`, `2031-Feb-03` and `Monday, Feb 3, 2031`. */
 const NAMED_DATE =
@@ -71,7 +71,7 @@ export function parseExpiry(cell: string, column: string, options: ExpiryOptions
   if (NUMBER.test(text)) return parseNumber(Number(text), column, options);
   const date = YEAR_FIRST.exec(text) ?? DAY_FIRST.exec(text);
   if (date !== null) return parseTimestamp(date, text.slice(date[0].length), options);
-  if (/^[0-9]{1,2}[-/][0-9]{1,2}[-/][0-9]{2}/.test(text)) return DAY_OR_MONTH;
+  if (SHORT_DATE.test(text)) return DAY_OR_MONTH;
   if (isAmbiguousDuration(text))
     return invalid("could mean minutes or months", 'write "1m" for a minute, or "30d" for about a month');
   const ms = durationMs(text);
@@ -81,7 +81,9 @@ export function parseExpiry(cell: string, column: string, options: ExpiryOptions
 
 function parseNamedDate(text: string, options: ExpiryOptions): ParsedExpiry {
   const [date, start, middle, name = middle, first = start ?? "", last = ""] = NAMED_DATE.exec(text) ?? [];
-  const [day, year] = start?.length === 4 ? [last, first] : [first, last];
+  const isYearFirst = start?.length === 4;
+  const day = isYearFirst ? last : first;
+  const year = isYearFirst ? first : last;
   const month = MONTHS.split(" ").findIndex((full) => name && full.startsWith(name.toLowerCase())) + 1;
   if (month === 0 || day.length > 2) return SERIAL.test(text) ? SERIAL_DATE : UNKNOWN;
   if (year.length !== 4) return SHORT_YEAR;
@@ -93,7 +95,9 @@ function parseNamedDate(text: string, options: ExpiryOptions): ParsedExpiry {
 const TIME_MS_MAX = Date.UTC(9999, 0) - 1;
 
 export type DateOrder = "dmy" | "mdy";
-export const SHORT_DATE = /^([0-9]{1,2})[-/]([0-9]{1,2})[-/]([0-9]{4}|[0-9]{2})(?![0-9]),?/;
+/** Matches a date that needs a {@link DateOrder}, such as `03/02/2026`, `03-02-26` or `03.02.26`, but not `03.02.2026`. */
+export const SHORT_DATE =
+  /^([0-9]{1,2})[-/.]([0-9]{1,2})(?:[-/]|\.(?![0-9]{4}))([0-9]{4}|[0-9]{2})(?![0-9]),?/;
 
 /** Puts the year of a short date first, and converts AM and PM to 24 hours. */
 function normalizeTime(text: string, order: DateOrder | undefined): string {

@@ -1,13 +1,16 @@
-/** Names the counters in which an import records its progress, and keeps an interrupted `--add` from starting again. */
+/**
+ * Keeps `--add` from counting a file twice. An import records its progress in counters, its *markers*. A finished `--add` leaves
+ * another counter, its *receipt*.
+ */
 
 import { hash } from "node:crypto";
-import { PAGE_MAX } from "../../base/index.ts";
-import type { RaftallyClient } from "../../client/index.ts";
+import { durationMs, PAGE_MAX } from "../../base/index.ts";
+import type { Counter, RaftallyClient } from "../../client/index.ts";
 import type { Checked } from "./check.ts";
 import { formatList, ImportError } from "./findings.ts";
 import type { Layout } from "./layout.ts";
 import type { Run } from "./run.ts";
-import type { WriteMode } from "./send.ts";
+import { MARKER_TTL, type WriteMode } from "./send.ts";
 
 export interface Plan extends Run {
   readonly layout: Layout;
@@ -16,7 +19,13 @@ export interface Plan extends Run {
 }
 
 const PREFIX = "raftally-import:";
+/** Matches the markers of all releases, but no receipt. */
+const MARKERS = `${PREFIX}[0-9a-fv]*`;
 const HASH_LENGTH = 16;
+
+function shortHash(identity: readonly unknown[]): string {
+  return hash("sha256", JSON.stringify(identity)).slice(0, HASH_LENGTH);
+}
 
 /** Two runs share this hash only if they form the same batches. The markers of release 1.1.0 have the same hash. */
 function hashOptions({ source, layout, checked, mode, values }: Plan): string {
@@ -24,8 +33,9 @@ function hashOptions({ source, layout, checked, mode, values }: Plan): string {
     layout.origin === "json"
       ? { key: values.keyColumn ?? "key", value: values.valueColumn ?? "value" }
       : layout.columns();
-  const { keyPrefix, encoding, headerLine, duplicates, scale, dateOrder } = values;
-  const [totals, badRows] = [checked.skipped.totals, checked.badRowsHash];
+  const { keyPrefix, encoding, headerLine, duplicates, scale, dateOrder, runId } = values;
+  const totals = checked.skipped.totals;
+  const badRows = checked.badRowsHash;
   const options = Object.entries({
     keyPrefix,
     encoding,
@@ -35,18 +45,53 @@ function hashOptions({ source, layout, checked, mode, values }: Plan): string {
     badRows,
     scale,
     dateOrder,
+    runId,
   });
-  const identity = [source.sha256, mode, checked.mark, key, value, ...options.filter(([, given]) => given)];
-  return hash("sha256", JSON.stringify(identity)).slice(0, HASH_LENGTH);
+  return shortHash([source.sha256, mode, checked.mark, key, value, ...options.filter(([, given]) => given)]);
 }
 
-/** Returns the prefix of this run's markers. @throws {ImportError} if `--add` could count rows of an unfinished run again. */
+function receiptsOfFile({ source }: Plan): string {
+  return `${PREFIX}receipt:${source.sha256.slice(0, HASH_LENGTH)}:`;
+}
+
+/** A file adds something new with another prefix, column or run ID. Any other option only reads the same rows differently. */
+function receiptsOfRows(plan: Plan): string {
+  const { key, value } = plan.layout.columns();
+  const { keyPrefix = "", runId = "" } = plan.values;
+  return `${receiptsOfFile(plan)}${shortHash([keyPrefix, key, value, runId])}:`;
+}
+
+/** Ends with the hash of the run's markers, which stay behind if the token may not delete them. */
+export function receiptKey(plan: Plan): string {
+  return receiptsOfRows(plan) + hashOptions(plan);
+}
+
+function alreadyAdded({ expiresAt }: Counter, { values }: Plan): ImportError {
+  const when =
+    expiresAt === undefined
+      ? ""
+      : ` at ${new Date(new Date(expiresAt).getTime() - durationMs(MARKER_TTL)).toISOString()}`;
+  return new ImportError(
+    `A file with the same content was added${when}${values.runId === undefined ? "" : " with this run ID"}, so --add would count its rows twice.`,
+    "--run-id with a new ID, such as today's date, if the same values must be added again",
+  );
+}
+
+/** Returns the prefix of this run's markers. @throws {ImportError} if `--add` could count rows of an earlier run again. */
 export async function findMarker(plan: Plan, client: RaftallyClient): Promise<string> {
   const ofFile = `${PREFIX}v2:${plan.source.sha256.slice(0, HASH_LENGTH)}:`;
-  const [own, old] = [ofFile + hashOptions(plan), PREFIX + hashOptions(plan)];
+  const own = ofFile + hashOptions(plan);
+  const old = PREFIX + hashOptions(plan);
   if (plan.mode !== "add") return own;
-  const keys: string[] = [];
-  for await (const { key } of client.counters({ prefix: PREFIX, limit: PAGE_MAX })) keys.push(key);
+  // The markers are read first, because a run that finishes meanwhile writes its receipt before it deletes them.
+  let keys: string[] = [];
+  for await (const { key } of client.counters({ match: MARKERS, limit: PAGE_MAX })) keys.push(key);
+  const sameRows = receiptsOfRows(plan);
+  for await (const receipt of client.counters({ prefix: receiptsOfFile(plan), limit: PAGE_MAX })) {
+    if (receipt.key.startsWith(sameRows)) throw alreadyAdded(receipt, plan);
+    const finished = ofFile + receipt.key.slice(-HASH_LENGTH);
+    keys = keys.filter((key) => !key.startsWith(finished));
+  }
   const has = (marker: string): boolean => keys.some((key) => key.startsWith(marker));
   if (has(own)) return own;
   // Release 1.1.0 read a file with `--encoding` differently, and so may have formed other batches.

@@ -29,6 +29,11 @@ export function isNumeric(text: string): boolean {
   return written.kind !== "wrong" || written.why !== NO_NUMBER;
 }
 
+/** Whichever of point and comma comes last in a number. */
+export function lastMark(text: string): DecimalMark {
+  return text.lastIndexOf(",") > text.lastIndexOf(".") ? "," : ".";
+}
+
 /** @param scale - multiplies the number, so that a fraction can become whole, and rounds floating-point noise. */
 export function readNumber(text: string, scale?: number): Written {
   if (text.length > NUMBER_CHARACTERS_MAX) return { kind: "wrong", why: NO_NUMBER };
@@ -41,7 +46,8 @@ export function readNumber(text: string, scale?: number): Written {
   const spaced = SPACED.exec(digits)?.[0];
   const rest = spaced === undefined ? digits : spaced.replace(/[^0-9]/g, "") + digits.slice(spaced.length);
   if (PLAIN.test(rest)) return { kind: "whole", value: sign * BigInt(scale ?? 1) * BigInt(rest) };
-  const [point, comma] = [wholeWith(".", rest, scale), wholeWith(",", rest, scale)];
+  const point = wholeWith(".", rest, scale);
+  const comma = wholeWith(",", rest, scale);
   if (typeof point === "string" && typeof comma === "string")
     return { kind: "wrong", why: point === comma ? point : FRACTION };
   const value = { point: signed(sign, point), comma: signed(sign, comma) };
@@ -94,15 +100,17 @@ function wholeWith(mark: DecimalMark, text: string, scale: number | undefined): 
   const other = mark === "." ? "," : "\\.";
   // The Indian system groups digits in pairs above the thousands, as in 1,23,456.
   const indian = mark === "." ? "|[1-9][0-9]?(?:,[0-9]{2})+,[0-9]{3}" : "";
-  const form = new RegExp(`^([0-9]+|[1-9][0-9]{0,2}(?:${other}[0-9]{3})+${indian})(?:\\${mark}([0-9]+))?$`);
-  const [, whole, fraction = ""] = form.exec(text) ?? [];
-  if (whole === undefined) return NO_NUMBER;
+  // A spreadsheet's format with optional digits, such as `#.##`, writes `19.` and `.5`.
+  const form = new RegExp(`^([0-9]*|[1-9][0-9]{0,2}(?:${other}[0-9]{3})+${indian})(?:\\${mark}([0-9]*))?$`);
+  const [, whole = "", fraction = ""] = form.exec(text) ?? [];
+  if (whole + fraction === "") return NO_NUMBER;
   return toWhole(BigInt(whole.replace(/[^0-9]/g, "") + fraction), fraction.length, scale);
 }
 
 /** Returns `digits / 10 ** decimals * scale`, or {@link FRACTION}. Noise is a relative error of at most 1e-15. */
 function toWhole(digits: bigint, decimals: number, scale: number | undefined): bigint | string {
-  const [scaled, power] = [digits * BigInt(scale ?? 1), 10n ** BigInt(decimals)];
+  const scaled = digits * BigInt(scale ?? 1);
+  const power = 10n ** BigInt(decimals);
   const nearest = (scaled + power / 2n) / power;
   const noise = scale === undefined ? 0n : scaled / 10n ** BigInt(FLOAT_DIGITS_MAX);
   return nearest * power >= scaled - noise && nearest * power <= scaled + noise ? nearest : FRACTION;

@@ -10,6 +10,9 @@ import { tableLayout } from "./table.ts";
 /** Matches the version of a CloudEvent, in JSON or in the header of a table. */
 const CLOUD_EVENTS = /"specversion"\s*:\s*"|^(?=.*\bspecversion\b)(?=.*\bsource\b)/;
 
+/** Matches a Markdown fence or a comment above a JSON object, which would make the file look like a table. */
+const ABOVE_JSON = /^(?:```|\/\/|#).*\n\s*\{\s*"/;
+
 /** @throws {ImportError} if the format or the columns are ambiguous. */
 export async function detectLayout(source: Source, options: LayoutOptions): Promise<Layout> {
   const { beginning, isJson } = await readBeginning(source, options);
@@ -32,6 +35,11 @@ export async function readBeginning(source: Source, { format }: LayoutOptions) {
     throw new ImportError(
       `The file is empty${text.length < SAMPLE_LENGTH ? "" : " in its first 64 KB"}.`,
       "check that it is the right file",
+    );
+  if (format === undefined && ABOVE_JSON.test(beginning))
+    throw new ImportError(
+      "Line 1 is a comment or a code fence, but the lines below it are JSON.",
+      "remove the lines that are not JSON",
     );
   return { beginning, isJson: format?.startsWith("json") ?? JSON_START.test(beginning) };
 }

@@ -2,7 +2,7 @@
 
 import { isObject } from "../../base/index.ts";
 import type { Json } from "../../client/index.ts";
-import { readCells } from "./cells.ts";
+import { type Cells, readCells } from "./cells.ts";
 import { COLUMNS_MAX, type Column, tooWide } from "./columns.ts";
 import { describeContent } from "./content.ts";
 import { countFilled, findStart } from "./header.ts";
@@ -13,7 +13,7 @@ import { readBeginning } from "./read.ts";
 import type { Source } from "./source.ts";
 import { describeColumns, describeTable, findExtraCells, findRemark, sampleTable } from "./table.ts";
 
-export interface RecordRow {
+export interface RecordRow extends Pick<Cells, "zeroDashes"> {
   readonly kind: "data";
   readonly line: number;
   /** By the index of the column. */
@@ -34,15 +34,19 @@ export async function readRecords(
   if (isJson) return jsonRecords(source, beginning, options);
   // With `--plan`, a list of subjects needs no second column.
   const isList = options.plan !== undefined && !/[,;\t|]/.test(beginning);
-  const { separator, sample } = await sampleTable(beginning, isList ? { format: "tsv" } : options);
+  const { separator, sample, findsDashes } = await sampleTable(
+    beginning,
+    isList ? { format: "tsv" } : options,
+  );
   const { noHeader, headerLine = sample.find(({ cells }) => isHeader(cells))?.line } = options;
   const start = findStart(sample, { noHeader, headerLine });
   const all = describeColumns(sample, start);
   const columns = all.filter(({ isUsed }) => isUsed);
   async function* rows(): ReturnType<Records["rows"]> {
-    for await (const some of readCells(source, separator))
+    for await (const some of readCells(source, separator, findsDashes))
       yield some.flatMap((row): RecordRow | OtherRow | [] => {
-        const [{ line }, filled] = [row, countFilled(row)];
+        const { line, zeroDashes } = row;
+        const filled = countFilled(row);
         if (line === start.header?.line || filled === 0) return [];
         if (
           line < start.dataLine &&
@@ -55,7 +59,7 @@ export async function readRecords(
         const cells = row.cells.map((cell) => cell.trim());
         return (
           findRemark(row, start, separator) ??
-          findExtraCells(row, all.length) ?? { kind: "data", line, cells }
+          findExtraCells(row, all.length) ?? { kind: "data", line, cells, zeroDashes }
         );
       });
   }

@@ -16,8 +16,8 @@ export type WriteMode = "add" | "set" | "held" | "shelf" | "absent";
 const ENTRIES_MAX = 999;
 /** Two batches are in flight, so that the next one is read and sent while the nodes apply the current one. */
 const LANES = 2;
-/** Markers expire, so that an abandoned import leaves none behind. */
-const MARKER_TTL = "720h";
+/** Markers and receipts expire, so that they do not pile up. */
+export const MARKER_TTL = "720h";
 /**
  * Entries are sorted by key in chunks of this size before they are sent. Sorting saves disk writes, because a node
  * rewrites every database page that a batch touches, and neighbouring keys share pages.
@@ -29,6 +29,8 @@ export interface Sending {
   readonly mode: WriteMode;
   /** The key prefix of this import's markers. */
   readonly marker: string;
+  /** The key of the counter that is created once all entries are written, if a second run must be refused. */
+  readonly receipt: string | undefined;
   /** The word for an entry's position in messages: "Line" or "Item". */
   readonly unit: string;
   /** Called with the number of entries that are done. */
@@ -45,7 +47,7 @@ export interface Sending {
  * @throws {ImportError} if the cluster refuses an entry.
  */
 export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Sending): Promise<number> {
-  const { client, marker, onDone } = sending;
+  const { client, marker, receipt, onDone } = sending;
   const lanes: readonly Lane[] = await Promise.all(
     Array.from({ length: LANES }, async (_, at) => {
       const key = `${marker}:${at}`;
@@ -53,10 +55,13 @@ export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Se
     }),
   );
   const arrived = (): Promise<unknown> => Promise.all(lanes.map(({ sent }) => sent));
-  let [batches, done] = [0, 0];
+  let batches = 0;
+  let done = 0;
   let latest = "";
   const flush = async (batch: readonly Entry[]): Promise<void> => {
-    const [lane, first, last] = [lanes[batches % LANES], batch[0], batch.at(-1)];
+    const lane = lanes[batches % LANES];
+    const first = batch[0];
+    const last = batch.at(-1);
     if (lane === undefined || first === undefined || last === undefined) return;
     // Entries with the same key must be applied in file order. So if this batch may share a key with a batch in flight,
     // wait for all batches in flight.
@@ -78,10 +83,20 @@ export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Se
   } finally {
     await Promise.allSettled(lanes.map(({ sent }) => sent));
   }
+  // The receipt exists before the markers are gone, so a rerun always finds one of them.
+  if (receipt !== undefined) await writeReceipt(receipt, client);
   // Ignore a failure to delete the markers: all entries are written, and an error would make the user import again.
   await client.batch(lanes.map(({ marker: key }) => ({ op: "delete", key }))).catch(() => undefined);
   const before = lanes.reduce((sum, lane) => sum + lane.before, 0);
   return Math.min(done, before * ENTRIES_MAX);
+}
+
+/** The value is 0, so that no sum changes. An increment by 0 would create no counter, and a `count` token may not set one. */
+async function writeReceipt(key: string, client: RaftallyClient): Promise<void> {
+  await client.batch([
+    { key, by: 1, expires: MARKER_TTL },
+    { key, by: -1 },
+  ]);
 }
 
 /** A sequence of batches that are sent one after the other. An import runs several lanes concurrently. */

@@ -6,6 +6,7 @@ import { type Column, words } from "./columns.ts";
 import { FIX, type Invalid, nameProblem, parseValue } from "./entries.ts";
 import { type DateOrder, parseTime } from "./expiries.ts";
 import { quote } from "./findings.ts";
+import type { Layout } from "./layout.ts";
 import type { DecimalMark } from "./numbers.ts";
 import { findNamed, findRole, NAMES, readCell, requireRole } from "./record-columns.ts";
 import type { Item } from "./record-import.ts";
@@ -62,6 +63,15 @@ export function findEventColumns(all: readonly Column[], values: Values): EventC
   };
 }
 
+export function withIgnoredCells(
+  records: Records,
+  columns: EventColumns,
+): Records & Pick<Layout, "ignoredCells"> {
+  const used = Object.values(columns).flat();
+  const ignored = records.columns.filter((column) => !used.includes(column));
+  return { ...records, ignoredCells: () => ({ columns: ignored, rows: records.rows() }) };
+}
+
 const ID_NAME = /(?:^| )(?:id|uuid|guid|identifier|key|ref|reference|number|no|nr)$/;
 /** Matches a UUID, a hash or a token such as `evt_1NG8Du2eZvKYlo2C`. */
 const ID_CELL = /^(?=.*[0-9])(?=.*[a-z])[\w-]{16,}$/i;
@@ -97,7 +107,8 @@ export function findTotal(
   columns: EventColumns,
   { exactNames }: Values,
 ): Invalid | undefined {
-  const [subject, time] = [readCell(row, columns.subject, ":"), readCell(row, columns.time)];
+  const subject = readCell(row, columns.subject, ":");
+  const time = readCell(row, columns.time);
   const cells = subject === undefined || time === undefined ? row.cells : [exactNames ? "" : subject, time];
   const label = cells.find((cell = "") => isTotalLabel(cell) && !/^(?:null|\\N)$/i.test(cell));
   if (label !== undefined)
@@ -128,7 +139,7 @@ export function parseEvent(
   const factor = BigInt(scale ?? 1);
   let by = columns.value.length === 0 ? factor : 0n;
   for (const column of columns.value) {
-    const text = readCell(row, [column]);
+    const text = row.zeroDashes?.includes(column.index) ? "0" : readCell(row, [column]);
     const part =
       text === undefined ? { why: "the value is missing", advice: FIX } : parseValue(text, mark, scale);
     const sum = typeof part === "bigint" && by !== 0n ? parseValue(String(by + part), mark) : part;
@@ -139,7 +150,8 @@ export function parseEvent(
   // The zone and the scale are left out, so that a rerun that changes them can be detected.
   const unscaled = by % factor === 0n ? by / factor : Number(by) / Number(factor);
   const content = `${subject}\n${time.local ?? time.at} ${unscaled} ${traits}`;
-  const [identity, hasZone] = [id === undefined ? content : `${subject}\n${id}`, time.local === undefined];
+  const identity = id === undefined ? content : `${subject}\n${id}`;
+  const hasZone = time.local === undefined;
   return {
     line: row.line,
     identity,

@@ -896,6 +896,7 @@ it.each([
   ["--usage together with --duplicates", "--usage llm --duplicates last"],
   ["--subject together with --subject-column", "--usage llm --subject a --subject-column b"],
   ["a --where filter without a value", "--subjects --where a"],
+  ["--run-id without --add", "--run-id monday"],
   ["--add together with --without-holds", "--add --without-holds"],
 ])("raftally import exits with 2 for %s", async (_, flags) => {
   expect((await run("a,1", flags)).exitCode).toBe(2);

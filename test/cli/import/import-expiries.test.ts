@@ -191,3 +191,23 @@ describe("an imported TTL", () => {
     expect(read(text, {}, column)).toEqual(wanted);
   });
 });
+
+it.each(["dmy", "mdy", undefined] as const)(
+  "a date with points and a two-digit year is read like one with slashes (--date-order %s)",
+  (dateOrder) => {
+    const part = fc.integer({ min: 1, max: 31 });
+    const time = fc.constantFrom("", " 14:30", ", 2:30 PM");
+    fc.assert(
+      fc.property(part, part, fc.integer({ min: 10, max: 99 }), time, (first, second, year, rest) => {
+        const parse = (separator: string) =>
+          parseExpiry([first, second, year].join(separator) + rest, "", { zone: "UTC", dateOrder });
+        expect(parse(".")).toEqual(parse("/"));
+      }),
+      RUNS,
+    );
+  },
+);
+
+it("a date with points and a four-digit year starts with the day, even with --date-order mdy", () => {
+  expect(parseTime("03.04.2026", "UTC", "mdy")).toMatchObject({ at: Date.UTC(2026, 3, 3) });
+});

@@ -21,7 +21,9 @@ let directory: ReturnType<typeof temporaryDirectory>;
 let service: MemoryService;
 let server: ApiServer;
 let url: string;
+let receipts: number;
 beforeEach(async () => {
+  receipts = 0;
   vi.useFakeTimers({ toFake: ["Date"], now: NOW });
   directory = temporaryDirectory();
   service = new MemoryService();
@@ -43,14 +45,16 @@ type Counters = Readonly<Record<string, number>>;
 async function run(content: Content, flags = "", name = "counts"): Promise<Ran> {
   const file = join(directory.path, name);
   writeFileSync(file, content);
-  return await raftally(["import", file, "--yes", "--url", url, ...flags.split(" ").filter(Boolean)]);
+  const ran = await raftally(["import", file, "--yes", "--url", url, ...flags.split(" ").filter(Boolean)]);
+  if (ran.exitCode === 0 && flags.includes("--add")) receipts += 1;
+  return ran;
 }
 
-/** Expects the cluster to have these counters and no others. */
+/** Expects the cluster to have these counters and no others, except for the receipt of each finished `--add`. */
 function expectCounters(wanted: Counters): void {
   const keys = Object.keys(wanted);
   expect(keys.map((key) => service.counter(key)?.value)).toEqual(Object.values(wanted).map(BigInt));
-  expect(service.status().counters).toBe(keys.length);
+  expect(service.status().counters).toBe(keys.length + receipts);
 }
 
 async function expiry(key: string): Promise<unknown> {

@@ -245,8 +245,8 @@ describe("an import", () => {
     service.write = write;
     expect(await imported(many, "--add")).toMatchObject({ exitCode: 0, out: "2,500 rows imported" });
     expect(new Set(values("k0", "k998", "k999", "k1997", "k1998", "k2499"))).toEqual(new Set([1n]));
-    // Its own counter is gone.
-    expect(service.status().counters).toBe(2_500);
+    // Its markers are gone, and its receipt is left.
+    expect(service.status().counters).toBe(2_501);
   });
 
   it("previews the detected format, and writes nothing without --yes", async () => {
