@@ -58,14 +58,21 @@ export interface BlockListing {
   readonly examinedMax: number;
 }
 
+/** The `after` with which a listing continues behind this subject's block. */
+export function blockPosition(subject: string): string {
+  return stateKey(subject, KIND);
+}
+
 /** Lists the subjects with a stored block, which may have ended. No index has them, so a page reads the policy's other rows too. */
 export function listBlocks(
   { kind, blocksOf, after, limit, examinedMax }: BlockListing,
   source: SubjectKeys,
 ): FoundSubjects {
-  const [prefix, suffix] = [`${blocksOf}:`, stateKey("", KIND)];
+  const prefix = `${blocksOf}:`;
+  const suffix = blockPosition("");
   const subjects: string[] = [];
-  for (let [last, examined] = [after ?? "", 0]; ; ) {
+  let last = after ?? "";
+  for (let examined = 0; ; ) {
     const keys = source.page({ table: "limit_states" }, prefix, `${prefix}${last}\0`);
     if (keys.length === 0) return { kind, subjects, more: false };
     for (const key of keys) {

@@ -1,4 +1,4 @@
-import { beforeEach, expect, it } from "vitest";
+import { beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { listBlocks } from "../../../src/state-machine/index.ts";
 import { OPERATOR } from "../kits/kit.ts";
 import { UsageBench } from "../kits/usage-kit.ts";
@@ -40,6 +40,23 @@ it.for([1, 2, 100])(
     ]);
   },
 );
+
+it("ends a page early on a busy node, and still lists each blocked subject once", async () => {
+  const names = Array.from({ length: 300 }, (_, at) => `${at}`.padStart(3, "0"));
+  for (const name of names) {
+    await api.put(`login/subjects/off-${name}`, { max: 0 });
+    await lockOut(`out-${name}`);
+  }
+  const readFirst = async () => (await api.get("/v1/policies/login/blocked?limit=1000"))["subjects"];
+  const now = vi.spyOn(performance, "now").mockReturnValue(0);
+  onTestFinished(() => now.mockRestore());
+  expect(await readFirst()).toHaveLength(300);
+  const all = await listAll(1_000);
+  now.mockImplementation(() => 25 * api.service.reads.length);
+  expect(await readFirst()).toHaveLength(256);
+  expect(all).toHaveLength(600);
+  expect(await listAll(1_000)).toEqual(all);
+});
 
 it("omits a block that is lifted, shortened or over", async () => {
   for (const subject of ["ada", "bob"]) await lockOut(subject);

@@ -3,7 +3,7 @@
 import { z } from "zod";
 import { LIMITS_MAX, PAGE_MAX } from "../../../base/index.ts";
 import { describeSubject } from "../../../node/service/index.ts";
-import { availableAmount, type Policy, type Verdict } from "../../../state-machine/index.ts";
+import { availableAmount, blockPosition, type Policy, type Verdict } from "../../../state-machine/index.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { pageCursor } from "../../request/cursor.ts";
 import { query, wholeNumber } from "../../request/query.ts";
@@ -17,14 +17,24 @@ import { jsonContent } from "../content.ts";
 import { uncached } from "../respond.ts";
 
 const EXAMINED_MAX = 100_000;
+/** The dry runs of this many candidates share one read, for which writes wait. */
+const READ_CANDIDATES_MAX = 256;
+/** A page starts no read later than this after its scan, which can wait 1 s for a flush. A client's attempt times out after 1.5 s. */
+const READS_MS_MAX = 300;
 
 type Reason = "override" | "blockFor";
+
+interface PageRequest {
+  readonly reason: Reason;
+  readonly after: string | undefined;
+  readonly limit: number;
+}
 
 /** `last` is where the next page with this reason begins. */
 async function findCandidates(
   { service }: RouteServices,
   { name: policy, settings }: Policy,
-  { reason, after, limit }: { reason: Reason; after: string | undefined; limit: number },
+  { reason, after, limit }: PageRequest,
 ): Promise<{ readonly subjects: readonly string[]; readonly last?: string | undefined }> {
   if (reason === "blockFor") {
     if (settings.blockMs === undefined) return { subjects: [] };
@@ -45,6 +55,41 @@ async function findCandidates(
 function isBlocked(reason: Reason, verdict: Verdict): boolean {
   if (reason === "blockFor") return verdict.blockedUntil !== undefined && verdict.capacity > 0n;
   return verdict.isEnforced && verdict.capacity === 0n && availableAmount(verdict) <= 0n;
+}
+
+async function listBlockedAmong(
+  node: RouteServices,
+  policy: string,
+  reason: Reason,
+  candidates: readonly string[],
+) {
+  const limits = candidates.map((subject) => ({ policy, subject, cost: 0n }));
+  const runs = [];
+  for (let start = 0; start < limits.length; start += LIMITS_MAX)
+    runs.push(dryRun(node, { kind: "limit", limits: limits.slice(start, start + LIMITS_MAX) }));
+  const verdicts = (await Promise.all(runs)).flatMap((run) => run.verdicts);
+  return verdicts.flatMap((verdict, at) => {
+    if (!isBlocked(reason, verdict)) return [];
+    const until =
+      reason === "blockFor" && verdict.blockedUntil ? formatTimestamp(verdict.blockedUntil) : undefined;
+    return { ...describeSubject(candidates[at] ?? ""), reason, until };
+  });
+}
+
+/** Like {@link findCandidates}, but returns only the blocked subjects, and ends early on a busy node. */
+async function readPage(node: RouteServices, policy: Policy, page: PageRequest) {
+  const { reason } = page;
+  const { subjects: candidates, last } = await findCandidates(node, policy, page);
+  const deadlineMs = performance.now() + READS_MS_MAX;
+  const subjects = [];
+  for (let start = 0; start < candidates.length; start += READ_CANDIDATES_MAX) {
+    const previous = candidates[start - 1];
+    if (previous !== undefined && performance.now() > deadlineMs)
+      return { subjects, last: reason === "blockFor" ? blockPosition(previous) : previous };
+    const some = candidates.slice(start, start + READ_CANDIDATES_MAX);
+    subjects.push(...(await listBlockedAmong(node, policy.name, reason, some)));
+  }
+  return { subjects, last };
 }
 
 export const listBlocked = route({
@@ -91,19 +136,7 @@ export const listBlocked = route({
       cursor === undefined ? [policy.overrides > 0 ? "override" : "blockFor"] : pageCursor.decode(cursor);
     if (reason !== "override" && reason !== "blockFor")
       throw new ProblemError("INVALID_QUERY", "cursor must be the `next` of a page of blocked subjects");
-    const { subjects: candidates, last } = await findCandidates(node, policy, { reason, after, limit });
-    const subjects = [];
-    for (let start = 0; start < candidates.length; start += LIMITS_MAX) {
-      const limits = candidates
-        .slice(start, start + LIMITS_MAX)
-        .map((subject) => ({ policy: name, subject, cost: 0n }));
-      for (const [at, verdict] of (await dryRun(node, { kind: "limit", limits })).verdicts.entries()) {
-        const until =
-          reason === "blockFor" && verdict.blockedUntil ? formatTimestamp(verdict.blockedUntil) : undefined;
-        if (isBlocked(reason, verdict))
-          subjects.push({ ...describeSubject(limits[at]?.subject ?? ""), reason, until });
-      }
-    }
+    const { subjects, last } = await readPage(node, policy, { reason, after, limit });
     const hasBlocks = reason === "override" && policy.settings.blockMs !== undefined;
     const next = last === undefined ? hasBlocks && ["blockFor"] : [reason, last];
     return uncached(call, JSON.stringify({ subjects, next: next ? pageCursor.encode(next) : undefined }));
