@@ -6,6 +6,8 @@ import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
 import { commandFailure, publishFile } from "./shared/index.ts";
 
+const BATCH_LINES = 500;
+
 /** Reads the first row in advance, so that an unreadable source fails before any output is written. */
 export async function prefetchFirst<Row>(rows: AsyncGenerator<Row, void, void>): Promise<AsyncIterable<Row>> {
   const first = await rows.next();
@@ -15,11 +17,21 @@ export async function prefetchFirst<Row>(rows: AsyncGenerator<Row, void, void>):
   })();
 }
 
+/** Groups lines, because a write for each costs more than formatting it. The lines before a failure are yielded first. */
+export async function* inBatches(lines: AsyncIterable<string>): AsyncGenerator<string[], void, void> {
+  const batch: string[] = [];
+  try {
+    for await (const line of lines) if (batch.push(line) === BATCH_LINES) yield batch.splice(0);
+  } finally {
+    if (batch.length > 0) yield batch;
+  }
+}
+
 /** Writes to a temporary file, which gets its final name only when it is complete. */
 export async function writeLines(lines: AsyncIterable<string>, file: string, isGzip: boolean): Promise<void> {
   const part = `${file}.${process.pid}.part`;
   const withBreaks = async function* (): AsyncGenerator<string, void, void> {
-    for await (const line of lines) yield `${line}\n`;
+    for await (const batch of inBatches(lines)) yield `${batch.join("\n")}\n`;
   };
   try {
     const compression = isGzip ? [createGzip()] : [];

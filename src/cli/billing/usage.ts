@@ -1,10 +1,12 @@
 /** `raftally usage`: writes the usage of a policy's subjects, for invoices and spreadsheets. */
 
 import { existsSync } from "node:fs";
+import { setImmediate } from "node:timers/promises";
 import { countOf, PAGE_MAX } from "../../base/index.ts";
 import {
   printExact,
   type RaftallyClient,
+  type UsagePage,
   type UsageQuery,
   type UsageRow,
   type Warning,
@@ -23,7 +25,7 @@ import {
   printable,
   type Terminal,
 } from "../shared/index.ts";
-import { prefetchFirst, writeLines } from "../write-lines.ts";
+import { inBatches, prefetchFirst, writeLines } from "../write-lines.ts";
 
 const PERIOD_COLUMNS = ["subject", "key", "start", "end"] as const;
 const STATE_COLUMNS = ["closed", "closesAt", "shortened"] as const;
@@ -49,9 +51,10 @@ function selectColumns({
 }
 
 /** Overage belongs to no label or day, so the period gets a line of its own, and each column adds up. */
-function toLines({ parts, plans = [], ...fields }: UsageRow, withOverage: boolean): Line[] {
+function toLines(usage: UsageRow, withOverage: boolean): Line[] {
+  const { parts, plans = [] } = usage;
   const row = {
-    ...fields,
+    ...usage,
     plans: plans.map(({ plan = "no plan", from }) => `${plan} from ${from}`).join("; "),
   };
   if (parts === undefined) return [row];
@@ -74,7 +77,11 @@ export async function writeUsage(
   const [policy = "", file = "-"] = parsed.positionals;
   const { period, at, closedFrom, closedTo, subject, groupBy, overage, json } = parsed.values;
   const columns = selectColumns(parsed.values);
-  const fields = (line: Line) => Object.fromEntries(columns.map((name) => [name, line[name]]));
+  const fields = (line: Line) => {
+    const record: Record<string, Line[keyof Line]> = {};
+    for (const name of columns) record[name] = line[name];
+    return record;
+  };
   const { format = json ? "jsonl" : "csv", isGzip } = parseExportTarget(file, "usage");
   return explainingErrors(parsed, terminal, `list the usage of the policy ${policy}`, async () => {
     if (file !== "-" && existsSync(file)) throw fileExistsError(file, "raftally usage");
@@ -91,7 +98,9 @@ export async function writeUsage(
     };
     const rows = await prefetchFirst(readRows(createClient(parsed.values), query, overage, summary));
     const lines = formatRecords(rows, format, { columns, fields });
-    if (file === "-") for await (const line of lines) terminal.out(displayKey(terminal, line));
+    if (file === "-")
+      for await (const batch of inBatches(lines))
+        terminal.out(batch.map((line) => displayKey(terminal, line)).join("\n"));
     else await writeLines(lines, file, isGzip);
     if (json)
       terminal.error(printExact({ ...summary, warnings: summary.warnings?.map((one) => ({ ...one })) }));
@@ -107,9 +116,7 @@ async function* readRows(
   withOverage: boolean,
   summary: Summary,
 ): AsyncGenerator<Line, void, void> {
-  let cursor: string | undefined;
-  do {
-    const page = await client.usage.page({ ...query, cursor });
+  for await (const page of readPages(client, query)) {
     const lines = page.usage.flatMap((row) => toLines(row, withOverage));
     summary.rows += lines.length;
     summary.leftOut += page.leftOut;
@@ -118,8 +125,22 @@ async function* readRows(
       if (!summary.warnings?.some(({ code }) => code === warning.code))
         summary.warnings = [...(summary.warnings ?? []), warning];
     yield* lines;
-    cursor = page.cursor;
-  } while (cursor !== undefined);
+  }
+}
+
+/** Requests each page before it yields the previous one, so that the node and this process work at the same time. */
+async function* readPages(client: RaftallyClient, query: UsageQuery): AsyncGenerator<UsagePage, void, void> {
+  let page = await client.usage.page(query);
+  while (page.cursor !== undefined) {
+    const next = client.usage.page({ ...query, cursor: page.cursor });
+    // A failure is thrown below, after the rows of this page.
+    next.catch(() => undefined);
+    // The request needs a turn of the event loop, and formatting the rows leaves none.
+    await setImmediate();
+    yield page;
+    page = await next;
+  }
+  yield page;
 }
 
 function printSummary(

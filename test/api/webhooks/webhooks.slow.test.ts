@@ -509,7 +509,7 @@ it.for([0, 5_000])(
       if (step.kind === "wait") service.time += step.ms;
       if (step.kind === "write") result = await service.write(step.command);
       if (step.kind === "read") result = await service.read(step.query, step.consistency);
-      if (step.kind === "read" && step.query.kind === "periodCounters") service.time += scanMs;
+      if (step.kind === "read" && step.query.kind === "closedPeriods") service.time += scanMs;
       lagMs = Math.max(lagMs, findLagMs(await readStored(cluster), service.time));
       step = steps.next(result as never).value;
     }

@@ -58,7 +58,11 @@ export function answersAreTrue(
     // limits-hold.ts checks the result of the whole limit check.
     if (query.kind === "limit" || query.kind === "rules") return;
     // invoices-hold.ts checks what the invoice job makes of these reads.
-    if (["periodCounters", "claims", "storedPeriods", "periodLimits", "statement"].includes(query.kind))
+    if (
+      ["periodCounters", "closedPeriods", "claims", "storedPeriods", "periodLimits", "statement"].includes(
+        query.kind,
+      )
+    )
       return;
     // webhook-clients.ts checks what a delivery makes of these reads.
     if (query.kind === "policies" || query.kind === "notices") return;

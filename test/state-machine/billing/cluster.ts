@@ -293,6 +293,18 @@ export class StateMachineCluster {
       return counter.readInventory(query, memorySubjectKeys(this.#disk));
     }
     assert(counter.isStateQuery(query));
+    if (query.kind === "closedPeriods" && !(this.#state instanceof counter.WorkingSet)) {
+      // The state machine of an earlier release lacks this query. The front end then selects the periods, and reads their amounts.
+      const scan = this.#read({ ...query, kind: "periodCounters" });
+      assert(scan.kind === "periodCounters");
+      const counters = scan.rows.map(({ key }) => {
+        const [, subject = "", ...name] = key.split(":");
+        return { subject, name: name.join(":") };
+      });
+      const stored = this.#read({ kind: "storedPeriods", policy: query.policy, counters, needsNext: false });
+      assert(stored.kind === "storedPeriods");
+      return { ...scan, kind: query.kind, periods: stored.periods, amounts: [] };
+    }
     if (query.kind !== "periodCounters" || this.#state instanceof counter.WorkingSet)
       return this.#program.runQuery(this.#state, Object.assign({}, query, { time: this.time }));
     // The state machine of an earlier release leaves this query to its store.

@@ -195,7 +195,8 @@ export function comparableAnswer(answer: StateAnswer, table: WorkingSet, hasCutT
     return normalize(decodeGrantResult(answer.outcome.encoded), []);
   // Until a scheduled change is stored, the earlier plan counts the subject, and a period that it ends has no closing time.
   if (answer.kind === "plans") return normalize(answer, ["subjects"]);
-  if (answer.kind === "storedPeriods") return normalize(answer, ["nominalUntil"]);
+  if (answer.kind === "storedPeriods" || answer.kind === "closedPeriods")
+    return normalize(answer, ["nominalUntil"]);
   if (answer.kind === "periodLimits") return normalize(answer, hasCutTtl ? ["mayHaveExpired"] : []);
   // A period that has expired is listed until its timer has run.
   if (answer.kind === "outdatedPeriods")

@@ -62,10 +62,20 @@ function policyReads(table: WorkingSet, policy: Policy, keys: readonly string[])
     const period = key.startsWith(prefix) && table.rows(PERIODS).period({ policy, subject }, name);
     return period ? { subject, name, key, from: period.from, until: period.until, used: 0n, held: 0n } : [];
   });
+  const range = { prefix, after: undefined, low: "2", high: "3", limit: ALL };
   return [
     { kind: "rules", subjects },
     { kind: "overrides", policy: policy.name, limit: ALL },
-    { kind: "periodCounters", prefix, after: undefined, low: "2", high: "3", limit: ALL },
+    { kind: "periodCounters", ...range },
+    {
+      kind: "closedPeriods",
+      ...range,
+      policy,
+      closings: policy.closings,
+      from: 0,
+      to: Number.MAX_SAFE_INTEGER,
+      amountsMax: ALL,
+    },
     { kind: "storedPeriods", policy, counters: periods, needsNext: false },
     { kind: "periodLimits", policy, periods, groupBy: "label", ends: [0, Number.MAX_SAFE_INTEGER] },
     ...[false, true].map((isForced) => ({ kind: "rebill", policy: policy.name, periods, isForced }) as const),
