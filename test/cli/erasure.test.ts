@@ -2,6 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setImmediate } from "node:timers/promises";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { inOneStep, type MemoryCluster, memoryCluster } from "../client/memory-cluster.ts";
 import { refusal } from "../client/stub-nodes.ts";
@@ -117,15 +118,48 @@ describe("raftally erase", () => {
     });
   });
 
-  it("erases eight subjects at a time, and starts no others after a failure", async () => {
+  it.each([
+    [11, 8],
+    [12, 40],
+  ])(
+    "at cluster version %i erases %i of 40 subjects at a time, and previews them in their order",
+    async (version, peak) => {
+      const names = Array.from({ length: 40 }, (_, n) => `s${n}`);
+      for (const name of names) await record(name);
+      cluster.service.setVersion(version);
+      const sizes: number[] = [];
+      let running = 0;
+      cluster.intercept = async (line, send) => {
+        if (line.includes("/s0?")) await setImmediate();
+        if (!isErasure(line)) return send();
+        sizes.push(++running);
+        await setImmediate();
+        return send().finally(() => running--);
+      };
+      const { exitCode, error } = await run(`erase ${names.join(" ")} --force --yes`);
+      expect([exitCode, Math.max(...sizes), error.match(/(?<=^")s\d+/gm)]).toEqual([0, peak, names]);
+      expect(await listKeys()).toHaveLength(2);
+    },
+  );
+
+  it("starts no other subjects after a failure, and finishes the running ones", async () => {
     const names = Array.from({ length: 20 }, (_, n) => `s${n}`);
     for (const name of names) await record(name);
-    cluster.intercept = async (line, send) =>
-      isErasure(line) && line.includes("/s9?") ? refusal("NO_LEADER", { "retry-after": "3600" }) : send();
+    cluster.service.setVersion(11);
+    cluster.intercept = async (line, send) => {
+      if (isErasure(line) && /\/s[35]\?/.test(line)) return refusal("NO_LEADER", { "retry-after": "3600" });
+      await setImmediate();
+      return send();
+    };
     const line = `erase ${names.join(" ")} --force --yes`;
-    expect((await run(line)).exitCode).toBe(1);
+    expect(await run(line)).toMatchObject({
+      exitCode: 1,
+      error: expect.stringContaining('"s3" and 1 other'),
+    });
     const left = (await listKeys()).map((key) => key.split(":")[1]);
-    expect(left).toEqual(["acme", "globex", "s16", "s17", "s18", "s19", "s9"]);
+    expect(left).toEqual(
+      ["acme", "globex", "s3", "s5", ...names.slice(8)].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1)),
+    );
     cluster.intercept = undefined;
     expect((await run(line)).exitCode).toBe(0);
     expect(await listKeys()).toHaveLength(2);

@@ -8,6 +8,7 @@ import {
   type Flush,
   type StoredRows,
   SUMS,
+  type SubjectKeys,
   type Totals,
   unpackArray,
 } from "../../src/state-machine/index.ts";
@@ -115,6 +116,7 @@ interface Opened {
   readonly database: Database;
   readonly stored: StoredState;
   readonly counters: VisibleCounters;
+  readonly keys: SubjectKeys;
   readonly rows: RowWriter;
   readonly meta: MetaWriter;
 }
@@ -145,12 +147,12 @@ export class SqliteRows implements FileRows {
   }
 
   visible(totals: Totals): RowSource {
-    const { database, counters } = this.#open();
+    const { database, counters, keys } = this.#open();
     const source: RowSource = {
       row: (key) => counters.row(key, totals),
       rows: (prefix, after) => counters.rows(prefix, after, totals),
       smallValues: (prefix) => counters.smallValues(prefix, totals),
-      subjectKeys: () => subjectKeys(database),
+      subjectKeys: () => keys,
     };
     return totals.heldCounters ? withHeldAmounts(source, database, new RowReader(database.name)) : source;
   }
@@ -174,6 +176,7 @@ export class SqliteRows implements FileRows {
       database,
       stored: new StoredState(database, readMeta(database, CLUSTER_ID).totals),
       counters: new VisibleCounters(database, new RowReader(database.name)),
+      keys: subjectKeys(database),
       rows: new RowWriter(database),
       meta: new MetaWriter(database),
     };

@@ -175,6 +175,18 @@ describe("a scan (a sum, search or listing over many counters in state.db)", () 
     for (const one of all) if (!refused.includes(one)) expect(totalOf(one)).toBe(2_000n);
   });
 
+  it("of an erasure is queued with 511 others, and takes turns with other kinds of scans", async () => {
+    const state = await open({ longScanMs: 600_000 });
+    await state.apply([new LogMaker(4).adds("k", 0, 10)], false);
+    const served: unknown[] = [];
+    const scan = async (query: ScanQuery) => served.push((await state.query([query])).answers[0]?.kind);
+    const inventory = { kind: "inventory", subject: "acme", policies: [], limit: 200 } as const;
+    await Promise.all([...Array(520).fill(inventory), SUM].map(scan));
+    const answered = served.filter((kind) => kind !== "tooMuch");
+    // The first scan has left the queue at once.
+    expect([answered.length, answered.indexOf("sum")]).toEqual([514, 1]);
+  });
+
   it("is neither refused nor delayed by the scans with which another caller has filled the queue", async () => {
     const state = await open({ longScanMs: 600_000 });
     await state.apply([new LogMaker(4).adds("k", 0, 10)], false);

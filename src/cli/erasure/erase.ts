@@ -1,10 +1,9 @@
 /** `raftally erase`: shows the data of each subject, asks for confirmation, and erases the subjects. */
 
-import { countOf } from "../../base/index.ts";
-import { type Erasure, Refused, type Subjects } from "../../client/index.ts";
+import { BILLING_RECORD_VERSION, countOf } from "../../base/index.ts";
+import { type Erasure, type RaftallyClient, Refused, type Subjects } from "../../client/index.ts";
 import { confirmDeletion } from "../confirm.ts";
 import type { ERASE_OPTIONS } from "../lazy-options.ts";
-import { toChunks } from "../limiter/apply-steps.ts";
 import {
   createScanClient,
   EXIT,
@@ -14,11 +13,10 @@ import {
   type Terminal,
 } from "../shared/index.ts";
 import { explainInterruption } from "./interruption.ts";
+import { CONCURRENT_SUBJECTS, Pace } from "./pace.ts";
 
 /** A node stops counting a subject's counters and grants at this number. */
 const COUNTED_MAX = 200;
-/** An erasure's scan waits up to 500 ms for a flush, which concurrent erasures share. A node queues 32 scans of all its callers. */
-const CONCURRENT_SUBJECTS_MAX = 8;
 
 type Values = ParsedBy<typeof ERASE_OPTIONS>["values"];
 
@@ -26,29 +24,53 @@ export function eraseSubjects(parsed: ParsedBy<typeof ERASE_OPTIONS>, terminal: 
   const { force, invoicedTo, dryRun, yes, json } = parsed.values;
   const names = new Set(parsed.positionals);
   return explainingErrors(parsed, terminal, `erase ${countOf(names.size, "subject")}`, async () => {
-    const { subjects } = createScanClient(parsed);
+    const client = createScanClient(parsed);
+    const { subjects } = client;
+    const pace = await createPace(client, names.size);
     const erasable = new Map<string, Erasure>();
-    // Only a forced dry run lists the losses one by one.
-    const preview = async (subject: string) =>
-      [subject, await subjects.erase(subject, { dryRun: true, force: true, invoicedTo })] as const;
-    for (const chunk of toChunks([...names], CONCURRENT_SUBJECTS_MAX)) {
-      for (const [subject, found] of await Promise.all(chunk.map(preview))) {
-        const isActive = !force && found.discarded.length > 0;
-        if (!isActive) erasable.set(subject, found);
-        if (json && (dryRun || isActive))
-          terminal.out(JSON.stringify({ subject, status: isActive ? "active" : "erasable", ...found }));
-        const lines = json && (dryRun || yes) ? [] : describe(subject, found, isActive);
-        for (const line of lines) terminal[dryRun ? "out" : "error"](printable(line));
-      }
-    }
+    await previewAll(subjects, [...names], { pace, invoicedTo }, (subject, found) => {
+      const isActive = !force && found.discarded.length > 0;
+      if (!isActive) erasable.set(subject, found);
+      if (json && (dryRun || isActive))
+        terminal.out(JSON.stringify({ subject, status: isActive ? "active" : "erasable", ...found }));
+      const lines = json && (dryRun || yes) ? [] : describe(subject, found, isActive);
+      for (const line of lines) terminal[dryRun ? "out" : "error"](printable(line));
+    });
     if (!dryRun && !yes && erasable.size > 0) {
       const what = `all data of ${countOf(erasable.size, "subject")}`;
       if (!(await confirmDeletion(terminal, what, "Nothing was erased."))) return EXIT.refused;
     }
-    const erased = dryRun ? erasable.size : await eraseAll(subjects, erasable, parsed.values, terminal);
+    const erased = dryRun
+      ? erasable.size
+      : await eraseAll(subjects, erasable, { ...parsed.values, pace }, terminal);
     const total = `${erased.toLocaleString("en")} of ${countOf(names.size, "subject")}`;
     if (!json) terminal.error(dryRun ? `(dry run: ${total} would be erased)` : `(${total} erased)`);
     return erased === names.size ? EXIT.done : EXIT.failed;
+  });
+}
+
+/** A node of 2.0.0 queues only 32 scans of all its callers. */
+async function createPace(client: RaftallyClient, subjects: number): Promise<Pace> {
+  const { min, max } = CONCURRENT_SUBJECTS;
+  if (subjects <= min) return new Pace(min);
+  // A proxy may refuse this path alone. Any other problem also stops the first preview.
+  const status = await client.status().catch(() => undefined);
+  return new Pace((status?.clusterVersion ?? 0) >= BILLING_RECORD_VERSION ? max : min);
+}
+
+/** Calls `onPreview` in the order of `names`. */
+async function previewAll(
+  subjects: Subjects,
+  names: readonly string[],
+  { pace, invoicedTo }: Pick<Values, "invoicedTo"> & { readonly pace: Pace },
+  onPreview: (subject: string, found: Erasure) => void,
+): Promise<void> {
+  const previews: [subject: string, found: Erasure][] = [];
+  let shown = 0;
+  await pace.forEach(names.entries(), async ([at, subject]) => {
+    // Only a forced dry run lists the losses one by one.
+    previews[at] = [subject, await subjects.erase(subject, { dryRun: true, force: true, invoicedTo })];
+    for (let next = previews[shown]; next !== undefined; next = previews[++shown]) onPreview(...next);
   });
 }
 
@@ -56,11 +78,11 @@ export function eraseSubjects(parsed: ParsedBy<typeof ERASE_OPTIONS>, terminal: 
 async function eraseAll(
   subjects: Subjects,
   erasable: ReadonlyMap<string, Erasure>,
-  { force, invoicedTo, reason, json }: Values,
+  { force, invoicedTo, reason, json, pace }: Values & { readonly pace: Pace },
   terminal: Terminal,
 ): Promise<number> {
   const missing = new Set<string>();
-  const failures: unknown[] = [];
+  const interrupted: string[] = [];
   let erased = 0;
   const eraseOne = async ([subject, preview]: readonly [string, Erasure]): Promise<void> => {
     const name = printable(`"${subject}"`);
@@ -73,24 +95,28 @@ async function eraseAll(
       erased++;
       terminal.out(json ? JSON.stringify({ subject, status: "erased", ...found }) : `erased ${name}`);
     } catch (error) {
-      if (error instanceof Refused && error.code === "SUBJECT_ACTIVE") {
-        const detail = withFlags(error.message);
-        if (json) terminal.out(JSON.stringify({ subject, status: "active", ...preview, detail }));
-        else terminal.error(`${name} is still stored. ${printable(detail)}`);
-      } else
-        failures.push(
-          explainInterruption(`The command stopped at ${name}, whose data may be partly erased.`, error),
-        );
+      if (!(error instanceof Refused && error.code === "SUBJECT_ACTIVE")) {
+        interrupted.push(name);
+        throw error;
+      }
+      const detail = withFlags(error.message);
+      if (json) terminal.out(JSON.stringify({ subject, status: "active", ...preview, detail }));
+      else terminal.error(`${name} is still stored. ${printable(detail)}`);
     }
   };
-  for (const chunk of toChunks([...erasable], CONCURRENT_SUBJECTS_MAX))
-    if (failures.length === 0) await Promise.all(chunk.map(eraseOne));
-  if (!json && missing.size > 0)
-    terminal.error(
-      `Warning: ${printable([...missing].join(", "))} did not respond. Such a member keeps the subjects' recent ` +
-        "refusals in memory until it restarts, or until you repeat the command.",
-    );
-  if (failures.length > 0) throw failures[0];
+  try {
+    await pace.forEach(erasable, eraseOne);
+  } catch (error) {
+    const others = interrupted.length > 1 ? ` and ${countOf(interrupted.length - 1, "other subject")}` : "";
+    const what = `The command stopped at ${interrupted[0]}${others}, whose data may be partly erased.`;
+    throw explainInterruption(what, error);
+  } finally {
+    if (!json && missing.size > 0)
+      terminal.error(
+        `Warning: ${printable([...missing].join(", "))} did not respond. Such a member keeps the subjects' recent ` +
+          "refusals in memory until it restarts, or until you repeat the command.",
+      );
+  }
   return erased;
 }
 

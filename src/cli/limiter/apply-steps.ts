@@ -59,7 +59,8 @@ export async function runStages(
   }
 }
 
-export function toChunks<T>(items: readonly T[], size = CONCURRENT_REQUESTS_MAX): T[][] {
+export function toChunks<T>(items: readonly T[]): T[][] {
+  const size = CONCURRENT_REQUESTS_MAX;
   return Array.from({ length: Math.ceil(items.length / size) }, (_, at) =>
     items.slice(at * size, (at + 1) * size),
   );

@@ -3,6 +3,7 @@
 import type { Transaction } from "../apply/transaction.ts";
 import { PERIODS, type PeriodRows } from "../billing/period-rows.ts";
 import { NOTICE_SET, noticeId } from "../billing/row-ids.ts";
+import { unpackArray } from "../encoding/wire.ts";
 import { NOTICE } from "./codec.ts";
 import type { Notice } from "./types.ts";
 
@@ -15,6 +16,10 @@ type Target = Pick<Transaction, "workingSet" | "totals">;
 
 export function readNotice(rows: PeriodRows, serial: number): Notice {
   return NOTICE.decode(rows.fields(NOTICE_SET, noticeId(serial)));
+}
+
+export function decodeNotice(bytes: Uint8Array): Notice {
+  return NOTICE.decode(unpackArray(bytes));
 }
 
 export function putNotice(transaction: Target, notice: Notice): void {

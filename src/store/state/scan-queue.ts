@@ -15,6 +15,11 @@ import type { ScanRows } from "./state-protocol.ts";
 const LONG_MS = 500;
 /** The maximum number of queued scans. In a full queue, a scan evicts the newest scan of the caller with the most scans. */
 const WAITING_MAX = 32;
+/**
+ * The scans of erasures have their own queue, because they are short, and one flush serves all that wait. Each carries all policies,
+ * so with over 64 policies the maximum is lower, down to {@link WAITING_MAX}.
+ */
+const WAITING_INVENTORIES = { max: 512, policiesMax: 32_768 };
 /** A scan that has been queued for longer than this is refused, because its client has already given up. */
 const WAIT_MS_MAX = 3_000;
 /** How often scans pause, so that SQLite's WAL can be checkpointed. */
@@ -56,6 +61,9 @@ export class ScanQueue {
   readonly #options: ScanQueueOptions;
   readonly #stop = new Int32Array(new SharedArrayBuffer(4));
   readonly #queue = new FairQueue<WaitingScan>();
+  readonly #inventories = new FairQueue<WaitingScan>();
+  /** The two queues take turns. */
+  #isInventoryNext = false;
   /** The scans that were too slow to overtake, and wait for the main lane. */
   readonly #postponed = new FairQueue<WaitingScan>();
   readonly #workers = new Map<Lane, WorkerClient<ScanCalls>>();
@@ -81,14 +89,15 @@ export class ScanQueue {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     const { caller = "" } = query;
     for (const { resolve } of this.#queue.remove((scan) => isCancelled(scan.query))) resolve(CANCELLED);
-    if (this.#queue.size >= WAITING_MAX) {
+    const queue = query.kind === "inventory" ? this.#inventories : this.#queue;
+    if (queue.size >= findWaitingMax(query)) {
       const refusal = refused("Too many queries that scan all counters are waiting on this node.");
-      const evicted = this.#queue.evictFor(caller);
+      const evicted = queue.evictFor(caller);
       if (evicted === undefined) return Promise.resolve(refusal);
       evicted.resolve(refusal);
     }
     return new Promise((resolve, reject) => {
-      this.#queue.push(caller, { query, ready: prepare(), sinceMs: performance.now(), resolve, reject });
+      queue.push(caller, { query, ready: prepare(), sinceMs: performance.now(), resolve, reject });
       this.#work();
     });
   }
@@ -112,20 +121,37 @@ export class ScanQueue {
   async close(why: Error): Promise<void> {
     this.#failure ??= why;
     Atomics.store(this.#stop, 0, 1);
-    for (const { reject } of [...this.#queue.drain(), ...this.#postponed.drain()]) reject(this.#failure);
+    for (const { reject } of this.#drain()) reject(this.#failure);
     await this.#round;
     // Ignore errors from closing: the scan threads only read state.db, so no data can be lost.
     await Promise.allSettled([...this.#workers.values()].map((worker) => worker.close()));
   }
 
+  get #queued(): number {
+    return this.#queue.size + this.#inventories.size;
+  }
+
+  #shift(): WaitingScan | undefined {
+    const next =
+      (this.#isInventoryNext ? this.#inventories.shift() : undefined) ??
+      this.#queue.shift() ??
+      this.#inventories.shift();
+    this.#isInventoryNext = next?.query.kind !== "inventory";
+    return next;
+  }
+
+  #drain(): WaitingScan[] {
+    return [this.#queue, this.#inventories, this.#postponed].flatMap((queue) => queue.drain());
+  }
+
   #work(): void {
     if (this.#isPaused && this.#isLong) Atomics.store(this.#stop, 0, 1);
-    if (this.#isPaused || this.#queue.size + this.#postponed.size === 0) return;
+    if (this.#isPaused || this.#queued + this.#postponed.size === 0) return;
     this.#round ??= this.#runAll("main").finally(() => {
       this.#round = undefined;
       this.#work();
     });
-    if (!this.#isLong || this.#queue.size === 0) return;
+    if (!this.#isLong || this.#queued === 0) return;
     this.#overtaking ??= this.#runAll("overtaking").finally(() => {
       this.#overtaking = undefined;
       this.#work();
@@ -134,7 +160,7 @@ export class ScanQueue {
 
   async #runAll(lane: Lane): Promise<void> {
     while (!this.#isPaused && this.#failure === undefined && (lane === "main" || this.#isLong)) {
-      const next = (lane === "main" ? this.#postponed.shift() : undefined) ?? this.#queue.shift();
+      const next = (lane === "main" ? this.#postponed.shift() : undefined) ?? this.#shift();
       if (next === undefined) return;
       try {
         const result = await this.#runScan(next, lane);
@@ -207,9 +233,15 @@ export class ScanQueue {
   #fail(failure: Error): void {
     const isFirst = this.#failure === undefined;
     this.#failure ??= failure;
-    for (const { reject } of [...this.#queue.drain(), ...this.#postponed.drain()]) reject(this.#failure);
+    for (const { reject } of this.#drain()) reject(this.#failure);
     if (isFirst) this.#options.onFailure(failure);
   }
+}
+
+function findWaitingMax(query: ScanQuery): number {
+  if (query.kind !== "inventory") return WAITING_MAX;
+  const { max, policiesMax } = WAITING_INVENTORIES;
+  return Math.max(WAITING_MAX, Math.min(max, policiesMax / query.policies.length));
 }
 
 const CANCELLED = refused("The query was cancelled, because its connection was closed.");

@@ -2,6 +2,7 @@
 
 import { workerData } from "node:worker_threads";
 import type { Database } from "better-sqlite3";
+import type { SubjectKeys } from "../../state-machine/index.ts";
 import { stateFailure } from "../errors.ts";
 import type { QueryAnswers, ScanQuery } from "../types.ts";
 import { serveCalls } from "../worker.ts";
@@ -34,12 +35,12 @@ export interface ScanCalls {
 const options = workerData as ScanWorkerOptions;
 const stop = new Int32Array(options.stop);
 
-let opened: Database | undefined;
+let opened: { readonly database: Database; readonly keys: SubjectKeys } | undefined;
 
-function open(): Database {
+function open(): NonNullable<typeof opened> {
   const database = openToRead(options.path);
   database.pragma("cell_size_check = ON");
-  return database;
+  return { database, keys: subjectKeys(database) };
 }
 
 function scan(query: ScanQuery, limit: ScanLimit, given: ScanRows | undefined): QueryAnswers {
@@ -51,7 +52,7 @@ function scan(query: ScanQuery, limit: ScanLimit, given: ScanRows | undefined): 
     return { answers: [runScan(query, boundedSource(rows), whyStop)], index, term };
   }
   opened ??= open();
-  const database = opened;
+  const { database, keys } = opened;
   // RowReader checks every row against its hash, so that a damaged row cannot end up in a scan's result.
   const counters = new VisibleCounters(database, new RowReader(database.name), () => stopIfDue(whyStop));
   // Use one transaction, so that the position and the rows come from the same state.
@@ -64,7 +65,7 @@ function scan(query: ScanQuery, limit: ScanLimit, given: ScanRows | undefined): 
           counters.rows(prefix, after, totals, query.kind === "scan" && query.withSmall),
         manyRows: (prefix, after) => packedCounters({ database, counters, totals }, prefix, after),
         smallValues: (prefix) => counters.smallValues(prefix, totals),
-        subjectKeys: () => subjectKeys(database),
+        subjectKeys: () => keys,
         holds: (key) => ({ holds: counters.holds(key, totals), time: totals.time }),
       };
       const source = totals.heldCounters
@@ -81,7 +82,7 @@ function scan(query: ScanQuery, limit: ScanLimit, given: ScanRows | undefined): 
 }
 
 function release(): void {
-  opened?.close();
+  opened?.database.close();
   opened = undefined;
 }
 

@@ -64,7 +64,9 @@ function* removeAll(
   revision: number | undefined,
   { isLate }: ErasureRequest,
 ): Steps<Erasure["state"]> {
-  let [{ parts }, isLastPass, hasBegun] = [found, false, false];
+  let { parts } = found;
+  let isLastPass = false;
+  let hasBegun = false;
   while (parts.length > 0) {
     const wasComplete = !parts.some(hasFullList);
     for (const { grants: _, ...part } of parts) {

@@ -1,0 +1,47 @@
+/**
+ * Decides how many subjects `raftally erase` has in progress. An erasure mostly waits for flushes, of which a node makes two a second
+ * for all its scans, so the rate grows with this number.
+ */
+
+/** Starts at the minimum, triples in each round of responses, and returns to the minimum if a subject is slow. */
+export const CONCURRENT_SUBJECTS = { min: 8, max: 256 } as const;
+const GROWTH = 2;
+/** A slower subject has met a limit, such as the node's CPU or the token's rate. With more subjects, requests would time out. */
+const SLOW_MS = 3_000;
+
+export class Pace {
+  readonly #max: number;
+  #limit: number = CONCURRENT_SUBJECTS.min;
+
+  constructor(max: number) {
+    this.#max = max;
+  }
+
+  /** Starts `work` for the items in their order. After a failure, it starts no others, waits for the running ones, and throws. */
+  async forEach<Item>(items: Iterable<Item>, work: (item: Item) => Promise<void>): Promise<void> {
+    const running = new Set<{ readonly sinceMs: number }>();
+    const failures: unknown[] = [];
+    let onFinish = (): void => undefined;
+    const nextFinish = () =>
+      new Promise<void>((resolve) => {
+        onFinish = resolve;
+      });
+    const run = async (item: Item): Promise<void> => {
+      const task = { sinceMs: performance.now() };
+      running.add(task);
+      await work(item).catch((error: unknown) => failures.push(error));
+      const [oldest = task] = running;
+      const isSlow = performance.now() - oldest.sinceMs > SLOW_MS;
+      this.#limit = isSlow ? CONCURRENT_SUBJECTS.min : Math.min(this.#max, this.#limit + GROWTH);
+      running.delete(task);
+      onFinish();
+    };
+    for (const item of items) {
+      while (running.size >= this.#limit) await nextFinish();
+      if (failures.length > 0) break;
+      void run(item);
+    }
+    while (running.size > 0) await nextFinish();
+    if (failures.length > 0) throw failures[0];
+  }
+}

@@ -1,0 +1,59 @@
+import { setImmediate } from "node:timers/promises";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { WAIT_MS_MAX } from "../../../src/api/steps/bulk-queue.ts";
+import { StepSlots } from "../../../src/api/steps/step-slots.ts";
+import type { NodeService } from "../../../src/node/service/index.ts";
+import { CreditBench } from "../kits/credit-kit.ts";
+
+it("concurrent erasures write eight steps at a time, share their queries to the members, and remove only their subjects", async () => {
+  const api = await CreditBench.start({ notifyAt: [1] });
+  const { service } = api;
+  const subjects = Array.from({ length: 60 }, (_, at) => `gone-${at}`);
+  const events = [...subjects, "kept"].map((subject) => ({ policy: "tokens", subject, event: "e", by: 5 }));
+  await api.ok("POST", "/v1/usage", { events });
+  const kept = service.search("kept");
+  const running = { writes: 0, queries: 0 };
+  const peaks = { ...running };
+  const observe = async <Result>(
+    kind: keyof typeof running,
+    work: () => Promise<Result>,
+  ): Promise<Result> => {
+    peaks[kind] = Math.max(peaks[kind], ++running[kind]);
+    await setImmediate();
+    return work().finally(() => running[kind]--);
+  };
+  const write = service.write.bind(service);
+  vi.spyOn(service, "write").mockImplementation((command) => observe("writes", () => write(command)));
+  const forgotten: string[] = [];
+  const nodeService: NodeService = service;
+  const queries = vi.spyOn(nodeService, "memberRefusalLogs").mockImplementation((node, { wanted }) => {
+    if (node === service.id) forgotten.push(...wanted);
+    return observe("queries", async () => ({ kind: "refusalLogs", threads: [] }));
+  });
+  const results = await Promise.all(
+    subjects.map((one) => api.ok("DELETE", `/v1/subjects/${one}?force=true`)),
+  );
+  for (const result of results) expect(result).toMatchObject({ notices: 1, done: true, missing: [] });
+  expect(peaks).toEqual({ writes: 8, queries: (await service.members()).length });
+  expect(queries.mock.calls.length / peaks.queries).toBeLessThan(subjects.length);
+  expect(forgotten.sort()).toEqual(subjects.toSorted());
+  expect([service.search("gone-"), service.search("kept")]).toEqual([[], kept]);
+});
+
+it("a request that has waited too long for a slot is refused, and a failure frees its slot", async () => {
+  const now = vi.spyOn(performance, "now").mockReturnValue(0);
+  onTestFinished(() => now.mockRestore());
+  const slots = new StepSlots(1);
+  const failing = slots.run(async () => {
+    await setImmediate();
+    now.mockReturnValue(WAIT_MS_MAX);
+    throw new Error("lost");
+  });
+  const work = vi.fn(async () => "done");
+  expect(await Promise.allSettled([failing, slots.run(work)])).toMatchObject([
+    { status: "rejected" },
+    { reason: { code: "OVERLOADED" } },
+  ]);
+  expect(work).not.toHaveBeenCalled();
+  expect(await slots.run(work)).toBe("done");
+});
