@@ -16,6 +16,7 @@ import {
   fillCounters,
   fillCustomers,
   fillHolds,
+  fillJobs,
   fillLogins,
   fillOnce,
   fillPlans,
@@ -23,7 +24,16 @@ import {
   fillQuotas,
 } from "./rows.ts";
 
-export type DataSet = "counters" | "holds" | "plans" | "once" | "quotas" | "customers" | "logins" | "all";
+export type DataSet =
+  | "counters"
+  | "holds"
+  | "plans"
+  | "once"
+  | "quotas"
+  | "customers"
+  | "logins"
+  | "jobs"
+  | "all";
 
 const CONTENTS: Readonly<Record<DataSet, readonly Fill[]>> = {
   counters: [fillCounters],
@@ -33,6 +43,7 @@ const CONTENTS: Readonly<Record<DataSet, readonly Fill[]>> = {
   quotas: [fillQuotas],
   customers: [fillQuotas, fillCustomers],
   logins: [fillLogins],
+  jobs: [fillJobs],
   all: [fillQuotas, fillCounters, fillHolds, fillPlans, fillOnce],
 };
 

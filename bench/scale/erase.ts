@@ -23,8 +23,6 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     scale: { type: "string", default: "1" },
-    customers: { type: "string", default: "1000" },
-    parallel: { type: "string", default: "8" },
     nodes: { type: "string", default: "3" },
     seconds: { type: "string", default: "600" },
     tail: { type: "string", default: "11" },
@@ -32,7 +30,7 @@ const { values, positionals } = parseArgs({
     data: { type: "string" },
   },
 });
-for (const option of ["scale", "customers", "parallel", "nodes", "seconds", "tail"] as const)
+for (const option of ["scale", "nodes", "seconds", "tail"] as const)
   if (!(Number(values[option]) > 0)) throw new Error(`--${option} must be a positive number`);
 
 const PROBE = { intervalMs: 10, timeoutMs: 5_000 };
@@ -45,7 +43,6 @@ const CASES: Readonly<Record<string, readonly string[]>> = {
   control: [],
   ordinary: ["ordinary"],
   large: ["large"],
-  many: Array.from({ length: Number(values.customers) }, (_, at) => `customer-${at}`),
 };
 
 function print(...cells: readonly string[]): void {
@@ -70,11 +67,7 @@ async function measure(name: string, cluster: ProcessCluster, probe: Checks): Pr
   const { url } = cluster.node(await cluster.leader());
   await probe.collect();
   const began = Date.now();
-  const subjects = (CASES[name] ?? []).values();
-  const eraseInTurn = async (): Promise<void> => {
-    for (const subject of subjects) await erase(url, subject);
-  };
-  await Promise.all(Array.from({ length: Number(values.parallel) }, eraseInTurn));
+  for (const subject of CASES[name] ?? []) await erase(url, subject);
   const erased = Date.now();
   const until = erased + 1_000 * Number(values.seconds);
   const drained = await waitUntilGone(cluster, hasBacklog, { pollMs: 500, until });
@@ -85,10 +78,8 @@ async function measure(name: string, cluster: ProcessCluster, probe: Checks): Pr
   const slow = checks.filter(({ ms }) => ms >= WAIT_MS_MAX).length;
   const isMet = failed + slow === 0 && Number.isFinite(drained);
   if (!isMet) process.exitCode = 1;
-  const [during, after] = [
-    checks.filter(({ dueAt }) => dueAt < erased),
-    checks.filter(({ dueAt }) => dueAt >= erased),
-  ];
+  const during = checks.filter(({ dueAt }) => dueAt < erased);
+  const after = checks.filter(({ dueAt }) => dueAt >= erased);
   print(
     name,
     `${numberText(erased - began)} ms`,
