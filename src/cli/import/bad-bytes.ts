@@ -22,7 +22,7 @@ export async function refuseBadBytes<Row extends { readonly line: number }>(
       const cell = usedCells(row).find((text) => text?.includes(REPLACEMENT));
       if (cell !== undefined)
         errors.add(
-          `${layout.unit} ${row.line}: ${quote(cell)} has a byte that is not valid in the encoding.`,
+          `${layout.unit} ${row.line}: ${quote(cell)} contains bytes from another encoding.`,
           WHICH_ENCODING,
         );
     }
