@@ -11,7 +11,10 @@ const KEY_PARAMETER: Parameter = {
   required: true,
   schema: z.string().meta({ minLength: 1 }),
   example: "visits",
-  description: "The counter's [key](#conventions), other than `.` and `..`.",
+  description:
+    "The counter's key: 1 to 512 bytes of UTF-8 without control characters. The keys `.` and `..` are not " +
+    "allowed. Percent-encode the key as one path segment, with a slash as `%2F`. Use `:` to group keys, as " +
+    "in `items:acme`.",
 };
 
 /** The counter key, which is the path segment after `/v1/counters/`. */
@@ -27,10 +30,13 @@ const IDEMPOTENCY_KEY: Parameter = {
   schema: z.string(),
   example: '"order-17"',
   description:
-    "A unique string of 1 to 255 ASCII characters, with or without double quotes (RFC 8941). A retry with the same key is not " +
-    "applied again, and gets the first response with `Idempotency-Replayed: true`. The cluster remembers a key for 10 minutes, " +
-    "or at least 1 minute if its storage is full. A request that was refused with `LIMIT_REACHED` runs again if the counter has " +
-    "reset since, or had holds, unless it had `Raftally-Retry`. `X-Idempotency-Key` is an alias.",
+    "A unique string that you choose for this request: 1 to 255 ASCII characters, with or without double " +
+    "quotes (RFC 8941). The request is applied only once, no matter how often you send it with the same " +
+    "idempotency key. A retry gets the response to the first attempt, with the header " +
+    "`Idempotency-Replayed: true`. The cluster remembers each idempotency key for at least 10 minutes, or " +
+    "for at least 1 minute if the storage for these keys is full. A request that was refused with " +
+    "`LIMIT_REACHED` runs again if the counter has reset since, or had holds, unless it had `Raftally-Retry`. " +
+    "`X-Idempotency-Key` is an alias.",
 };
 
 const SESSION: Parameter = {
@@ -39,9 +45,9 @@ const SESSION: Parameter = {
   schema: z.string(),
   example: "id=12, seq=3, first=3",
   description:
-    "An alternative to `Idempotency-Key` for clients with a high write rate. Example: `id=12, seq=3, first=3`. `id` is the " +
-    "session's ID from `POST /v1/sessions`, and `seq` is the sequence number of this request. `first` is the lowest sequence " +
-    "number without a response.",
+    "An alternative to `Idempotency-Key` for clients with a high write rate. Example: `id=12, seq=3, first=3`. " +
+    "`id` is the session's ID from `POST /v1/sessions`, and `seq` is the sequence number of this request. " +
+    "`first` is the lowest sequence number for which the client has not received a response.",
 };
 
 const RETRY: Parameter = {
@@ -62,14 +68,17 @@ const IF_MATCH: Parameter = {
   schema: z.string(),
   example: '"12"',
   description:
-    "Write only if the counter has this strong `ETag`, or with `*` if it exists. Otherwise the status is 412.",
+    "Write only if the counter still has this revision. Send one strong `ETag` value (without the prefix " +
+    "`W/`), or send `*` to require only that the counter exists. If the condition is false, the status is " +
+    "412.",
 };
 
 const IF_NONE_MATCH_ANY: Parameter = {
   name: "If-None-Match",
   in: "header",
   schema: z.enum(["*"]),
-  description: "With `*`, write only if the counter does not exist. Otherwise the status is 412.",
+  description:
+    "Send `*` to write only if the counter does not exist. If the counter exists, the status is 412.",
 };
 
 const KEY_ERRORS: readonly ErrorCode[] = ["IDEMPOTENCY_KEY_REUSED", "IDEMPOTENCY_CAPACITY"];

@@ -34,17 +34,25 @@ export const RANGE = {
     .optional()
     .meta({
       description:
-        "The range begins with the period that contains this timestamp, or this date in `zone`, such as `2026-12-01`, `2026-12` " +
-        "or `2026`. Write `+` as `%2B`.",
+        "The start of the range: a timestamp, or a date such as `2026-12-01`, `2026-12` or `2026`. A date is " +
+        "interpreted in the time zone given in `zone`. The range includes the whole period that contains this " +
+        "time. In a UTC offset such as `+01:00`, write the plus sign as `%2B`.",
     }),
-  to: z.string().optional().meta({
-    description: "The end of the range, by default now. A timestamp is exclusive, and a date inclusive.",
-  }),
+  to: z
+    .string()
+    .optional()
+    .meta({
+      description:
+        "The end of the range, by default the current time. With a timestamp, the range ends just before that time. " +
+        "With a date, the range includes that date.",
+    }),
   last: wholeNumber(1, PERIODS_MAX)
     .optional()
     .meta({
       example: 7,
-      description: `Instead of \`from\`: the number of periods, ${LAST_DEFAULT} by default.`,
+      description:
+        "The number of periods, counted back from the end of the range. Use `last` as an alternative to " +
+        `\`from\`. The default is ${LAST_DEFAULT}.`,
     }),
 };
 

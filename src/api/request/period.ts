@@ -76,8 +76,9 @@ export const periodOptions = {
     .meta({
       type: "string",
       description:
-        "A timestamp, which is rounded down to seconds, or a date. Each week, month or year starts on that day and at that " +
-        "time, in `zone`.",
+        "The start of a subscription, as a timestamp or a date. Each period then starts on that day of the " +
+        "week, month or year and at that time, rounded down to seconds, in the time zone given in `zone`. Requires `per` to be `week`, " +
+        "`month` or `year`.",
     }),
   at: parsedTime(parseTime, TIME_FORM).optional().meta({
     type: "string",

@@ -15,8 +15,10 @@ export const openSession = route({
   tag: "Counting",
   summary: "Open a session for safe retries at a high write rate",
   description:
-    "A session makes retries safe with a few bytes, instead of an idempotency key for each write. Send its ID in " +
-    "`Raftally-Session`. After it expires, retries get `SESSION_EXPIRED`, so no write is applied twice.",
+    "A session makes retries safe without idempotency keys. The cluster stores a few bytes for each " +
+    "session, instead of an idempotency key for each write. Send the session's ID in the " +
+    "`Raftally-Session` header of each write. After the session expires, retries fail with " +
+    "`SESSION_EXPIRED`, so a write is never applied twice. This request has no body.",
   help: "open a client session",
   headers: IDEMPOTENT_BY_KEY,
   body: noJsonBody("opening a session"),

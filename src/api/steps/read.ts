@@ -28,22 +28,29 @@ export const FRESHNESS = {
     .default("linearizable")
     .meta({
       description:
-        "`linearizable` includes every write that was acknowledged before the read began. `stale` returns the node's local " +
-        "data, even without a majority, and its age in `Raftally-Age-Ms`.",
+        "A `linearizable` read includes every write that any node acknowledged before the read began. A " +
+        "`stale` read returns this node's local data immediately, and works without a majority. The " +
+        "`Raftally-Age-Ms` header of the response shows how old the data may be.",
     }),
-  minIndex: wholeNumber(0, Number.MAX_SAFE_INTEGER).optional().meta({
-    maximum: undefined,
-    example: 0,
-    description:
-      "Wait until the node has applied this log entry. Pass a write's `index`, so that even a stale read includes it.",
-  }),
+  minIndex: wholeNumber(0, Number.MAX_SAFE_INTEGER)
+    .optional()
+    .meta({
+      maximum: undefined,
+      example: 0,
+      description:
+        "Wait until the node has applied the log entry with this index. To make a read include a particular write, pass " +
+        "the `index` from that write's response. This works on any node, even with `consistency=stale`.",
+    }),
 };
 
-export const PREFIX = limitedText(KEY_BYTES_MAX).optional().meta({
-  example: "items:",
-  description:
-    "Include only counters whose keys start with this prefix (up to 512 bytes of UTF-8). Write `+` as `%2B`.",
-});
+export const PREFIX = limitedText(KEY_BYTES_MAX)
+  .optional()
+  .meta({
+    example: "items:",
+    description:
+      "Include only counters whose keys start with this prefix (up to 512 bytes of UTF-8). If the prefix " +
+      "contains a plus sign, write it as `%2B`.",
+  });
 
 export interface Freshness {
   readonly consistency: Consistency;

@@ -27,9 +27,10 @@ const clockReset = command({
   name: "clock reset",
   summary: "set the cluster time back to the nodes' clocks",
   about: [
-    "Correct the nodes' clocks first. The cluster time goes back to a majority of them, if it is ahead.",
+    "Correct the clocks of the nodes first. The cluster time goes back to the time that a majority of the voters shows. If it " +
+      "is not ahead of them, nothing changes.",
     "Expired counters and holds are removed first, so that none comes back. If the command times out " +
-      "meanwhile, run it again. The others keep their expiry times, and the command lists those that now expire late.",
+      "meanwhile, run it again. The remaining counters and holds keep their expiry times, and the command lists those that now expire late.",
   ],
   positionals: [],
   options: { data: SHARED.data, ...CLIENT_OPTIONS },

@@ -17,7 +17,8 @@ const statusCommand = command({
   name: "status",
   summary: "show the role and progress of each node",
   about: [
-    "Each member is queried at its own URL, or through a URL from --url if that fails. Exits with 1 if there is no leader.",
+    "Shows which node is the leader, and which nodes are behind or down. Each member is queried at its own " +
+      "URL, or through a URL from --url if that fails. Exits with 1 if there is no leader.",
   ],
   positionals: [],
   unflagged: ["url"],
@@ -30,7 +31,10 @@ const statusCommand = command({
 export const healthCommand = command({
   name: "health",
   summary: "check whether one node is ready to serve requests",
-  about: ["Exits with 0 if the first node in --url is ready, and otherwise with 1."],
+  about: [
+    "Exits with 0 if the node is ready, and with 1 otherwise. Use it as a health check for process " +
+      "supervisors and containers. If --url lists several nodes, only the first is checked.",
+  ],
   positionals: [],
   unflagged: ["url"],
   options: {
@@ -76,10 +80,13 @@ const doctorCommand = command({
   name: "doctor",
   summary: "diagnose problems in a cluster or a data directory",
   about: [
-    "Compares the members' leaders, lag, links, clocks, versions, digests and fsync times, and changes nothing.",
-    "--data also checks the directory and disk of a running or stopped node, or of a local cluster. Without --url, it checks " +
-      "only those.",
-    "Each finding names its fix, and a section of /docs.",
+    "Queries the nodes in --url and the other members of their cluster, and compares their leader, " +
+      "replication lag, connectivity, clocks, versions, digests and fsync times. The command changes " +
+      "nothing.",
+    "With --data, it also checks the data directory of a node or a local cluster, and measures " +
+      "the disk. The node may be running or stopped. With --data and no --url, only the directory is checked.",
+    "Each finding describes the problem and the fix, and refers to a section of the manual, which every " +
+      "node serves at /docs.",
   ],
   positionals: [],
   unflagged: ["url"],

@@ -6,8 +6,8 @@ export const LOCAL_GROUP: CommandGroup = {
   name: "local",
   summary: "inject faults into a local cluster",
   about: [
-    "Kill, pause, wipe or disconnect the nodes of a cluster that was started on this machine with raftally cluster --chaos or " +
-      "npm start. The counts stay exact.",
+    "Kill, pause, wipe or disconnect the nodes of a cluster that was started on this machine with raftally " +
+      "cluster --chaos or npm start. The counts stay exact through all of these faults.",
     "NODE is a node ID such as n1, or the word leader. Only the owner of the data directory can use these " +
       "commands.",
   ],
@@ -20,7 +20,10 @@ const launcher = () => import("./launcher-requests.ts");
 const status = command({
   name: "local status",
   summary: "show the node processes and the cut links",
-  about: ["Shows the launcher's view. raftally status shows the nodes' own."],
+  about: [
+    "Shows the state of each node process as raftally cluster sees it, and the network links that are cut. " +
+      "For the nodes' own view of the cluster, use raftally status.",
+  ],
   positionals: [],
   examples: [{ description: "show which nodes are running", line: "raftally local status" }],
   options: LOCAL_OPTIONS,
@@ -31,7 +34,10 @@ const status = command({
 const kill = command({
   name: "local kill",
   summary: "kill a node for 10 s to simulate a crash",
-  about: ["Sends SIGKILL. The node restarts after 10 s, or with raftally local start."],
+  about: [
+    "Sends SIGKILL to the node. The node is restarted automatically after 10 s. To restart it sooner, run " +
+      "raftally local start.",
+  ],
   examples: [
     { description: "kill the leader to force an election", line: "raftally local kill leader" },
     { description: "kill n2", line: "raftally local kill n2" },
@@ -59,7 +65,7 @@ const pause = command({
 const resume = command({
   name: "local resume",
   summary: "resume a paused node",
-  about: ["Sends SIGCONT."],
+  about: ["Sends SIGCONT to a node that was paused with raftally local pause."],
   examples: [{ description: "resume n2", line: "raftally local resume n2" }],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,
@@ -70,7 +76,10 @@ const resume = command({
 const restart = command({
   name: "local restart",
   summary: "restart a node gracefully, or start it if it is down",
-  about: ["A leader first transfers leadership."],
+  about: [
+    "If the node is the leader, it transfers leadership before it stops. To restart all nodes one at a " +
+      "time, use raftally rolling-restart.",
+  ],
   examples: [{ description: "restart n2", line: "raftally local restart n2" }],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,
@@ -81,7 +90,7 @@ const restart = command({
 const start = command({
   name: "local start",
   summary: "start a killed node immediately",
-  about: ["Fails if the node is already running."],
+  about: ["Starts the node without waiting for its automatic restart. Fails if the node is already running."],
   examples: [{ description: "start n2", line: "raftally local start n2" }],
   positionals: ["NODE"],
   options: LOCAL_OPTIONS,
@@ -93,8 +102,10 @@ const wipe = command({
   name: "local wipe",
   summary: "delete a node's data and replace it with a new node",
   about: [
-    "Kills the node, deletes its data, and prints the ID of a new node that replaces it at the same addresses. It is refused if " +
-      "too few nodes would keep every count.",
+    "Kills the node, deletes its data directory, and starts a node with a new ID at the same addresses. " +
+      "The new node joins the cluster, catches up, and replaces the old node as a voter. Prints the new ID. " +
+      "Use raftally local status to follow the progress. The command is refused if too few other nodes " +
+      "remain to preserve every count.",
   ],
   examples: [{ description: "simulate the loss of n2's disk", line: "raftally local wipe n2" }],
   positionals: ["NODE"],
@@ -107,8 +118,9 @@ const cut = command({
   name: "local cut",
   summary: "partition the network between groups of nodes",
   about: [
-    "A GROUP is a comma-separated list of node IDs. The command cuts the links between groups, or between one group and all " +
-      "other nodes, and restores the rest. Clients still reach every node.",
+    "A GROUP is a comma-separated list of node IDs. The command cuts every link between nodes in different " +
+      "groups, and restores all other links. If you specify only one group, it is cut off from all other " +
+      "nodes. Clients can still reach every node.",
   ],
   positionals: ["GROUP", "[GROUP]", "[GROUP]"],
   options: {

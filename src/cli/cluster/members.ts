@@ -27,8 +27,11 @@ export const MEMBER_GROUP: CommandGroup = {
   name: "member",
   summary: "list, add, remove and replace the members of a cluster",
   about: [
-    "A cluster needs a majority of its voters: 3 or 4 tolerate 1 failure, and 5 tolerate 2. Every new node starts as a learner, " +
-      "which has all data but no vote. Changes apply one at a time, and do not interrupt clients.",
+    "A cluster is available while a majority of its voters is running: 3 voters tolerate 1 failure, and 5 " +
+      "tolerate 2. An even number of voters tolerates no more failures than the odd number below it. A " +
+      "learner replicates all data but does not vote. Every new node starts as a learner, so adding a node " +
+      "does not reduce availability. Membership changes are applied one at a time and do not interrupt " +
+      "clients.",
     "Node IDs cannot be reused. If a node loses its disk, start it with a new ID and run raftally member " +
       "replace.",
   ],
@@ -40,7 +43,10 @@ const memberList = command({
   name: "member list",
   aliases: ["member ls"],
   summary: "list the members with their role, reachability and progress",
-  about: ["Queries the leader, or without one the node in --url."],
+  about: [
+    "Queries the leader, which tracks the progress of all members. If there is no leader, queries the node " +
+      "in --url. Also prints how many voter failures the cluster can tolerate.",
+  ],
   positionals: [],
   unflagged: ["url"],
   options: CLIENT_OPTIONS,
@@ -60,9 +66,11 @@ const memberAdd = command({
   name: "member add",
   summary: "add a waiting node as a learner",
   about: [
-    "URL is that of a new node with --join and --join-as wait. The command adds it as a learner, and waits until it has caught " +
-      "up.",
-    "Other new nodes join by themselves.",
+    "URL is the HTTP address of a new node that was started with raftally serve --join and an empty data " +
+      "directory. The command adds the node as a learner and waits until it has caught up. To make it a " +
+      "voter, run raftally member promote.",
+    "This command is needed only for a node that was started with --join-as wait. Other nodes join " +
+      "automatically.",
   ],
   positionals: ["URL"],
   options: CHANGE_OPTIONS,
@@ -99,7 +107,8 @@ const memberPromote = command({
   name: "member promote",
   summary: "promote a learner to a voter",
   about: [
-    "Waits until the learner has caught up, then makes it a voter. Promote in pairs, to keep the number of voters odd.",
+    "Waits until the learner has caught up, then makes it a voter. Promote learners in pairs to keep the " +
+      "number of voters odd: 3 or 4 voters tolerate 1 failure, and 5 voters tolerate 2.",
   ],
   positionals: ["ID"],
   options: CHANGE_OPTIONS,
@@ -126,8 +135,9 @@ const memberRemove = command({
   aliases: ["member rm", "member delete"],
   summary: "remove a voter or a learner permanently",
   about: [
-    "A running node exits, and its ID and data directory cannot be used again. The command is refused if no reachable majority " +
-      "would remain.",
+    "The node may be running or down. A running node exits when it is removed. If it is the leader, " +
+      "another node takes over. The node's ID and data directory can never be used again. The command is " +
+      "refused if the remaining reachable voters would not form a majority.",
   ],
   positionals: ["ID"],
   options: CHANGE_OPTIONS,
@@ -157,8 +167,10 @@ const memberReplace = command({
   name: "member replace",
   summary: "replace a member with a new node",
   about: [
-    "NEW is a learner's ID, or the URL of a node that waits to be added. Once it has caught up, one change promotes it and " +
-      "permanently removes OLD, which may be down or lost.",
+    "NEW is the ID of a learner, or the URL of a node that is waiting to be added. The command waits until " +
+      "NEW has joined and caught up. It then promotes NEW and removes OLD in a single change, so the number " +
+      "of voters never drops. OLD may be running, down or lost. Afterwards, OLD can be switched off and can " +
+      "never rejoin.",
   ],
   positionals: ["OLD", "NEW"],
   options: CHANGE_OPTIONS,
@@ -197,7 +209,10 @@ const memberReplace = command({
 const memberTransfer = command({
   name: "member transfer",
   summary: "transfer leadership to another voter",
-  about: ["The default ID is the voter with the most complete log. Writes pause for a few milliseconds."],
+  about: [
+    "Transfers leadership to ID, or by default to the voter with the most complete log. Writes pause for a " +
+      "few milliseconds. A leader that is stopped with SIGTERM transfers leadership automatically.",
+  ],
   positionals: ["[ID]"],
   options: CLIENT_OPTIONS,
   defaults: { timeout: "30s" },

@@ -12,7 +12,8 @@ const devCommand = command({
   name: "dev",
   summary: "run one throwaway node for development or CI",
   about: [
-    "Starts one node without configuration, and prints its addresses. Its data is deleted when it stops.",
+    "Starts a single node that needs no configuration, and prints its addresses when it is ready. The data " +
+      "is in a temporary directory, which is deleted when the node stops.",
     "To reset the node or move its clock from a test, add --control-port, or import raftally/testing.",
     "With --from-backup, the clock stands still, and the node has no API tokens and sends no webhook. It needs room for two copies of the data in TMPDIR.",
   ],
@@ -32,9 +33,10 @@ export const clusterCommand = command({
   name: "cluster",
   summary: "run a local cluster for evaluation or development",
   about: [
-    "Starts each node as a process, with its own subdirectory and log, and restarts it after a crash. Ctrl-C stops all nodes, " +
-      "and keeps their data.",
-    "The first start fixes the number of nodes and their ports.",
+    "Starts each node (n1, n2, …) as a separate process, with its own subdirectory and log in the data " +
+      "directory. A node that crashes is restarted. Ctrl-C stops all nodes, and the counters are kept for " +
+      "the next start.",
+    "The number of nodes and their ports are set at the first start and cannot be changed later.",
   ],
   positionals: [],
   unflagged: ["nodes"],
@@ -59,8 +61,10 @@ const rollingRestartCommand = command({
   name: "rolling-restart",
   summary: "restart the nodes of a local cluster without downtime",
   about: [
-    "Restarts the nodes of raftally cluster one at a time, each after the previous one has caught up, and the leader last. It " +
-      "is refused while a node is down.",
+    "Restarts the nodes that raftally cluster is running in the data directory, one at a time. Each node " +
+      "must be ready and caught up before the next one is restarted. The leader is restarted last, after it " +
+      "transfers leadership. Clients that retry are not affected. The command is refused while a node is " +
+      "down.",
     "Ctrl-C stops the command after the current node has restarted.",
   ],
   positionals: [],
@@ -76,11 +80,14 @@ export const serveCommand = command({
   name: "serve",
   summary: "run one node",
   about: [
-    "With an empty data directory, the node forms a cluster with --members or --new-cluster, or joins one with --join or " +
-      "--discover. If you combine --members with those two, the listed nodes form the cluster and any other joins it, so all " +
-      "nodes can have the same settings.",
-    "Later starts ignore these options. To change the node's addresses, update its entry in --members, or specify --advertise " +
-      "and --advertise-peer.",
+    "On the first start, when the data directory is empty, the node forms or joins a cluster. --members " +
+      "forms a new cluster with the listed nodes. --new-cluster forms a single-node cluster. --join or " +
+      "--discover joins a running cluster. If you combine --members with --join or --discover, the listed " +
+      "nodes form the cluster and any other node joins it, so all nodes can use the same settings.",
+    "On later starts, the node reads its identity and membership from the data directory, and ignores the " +
+      "options for forming and joining a cluster. To change the node's addresses, update its entry in " +
+      "--members, or specify --advertise and --advertise-peer. The node announces the new addresses to the " +
+      "cluster.",
     "SIGTERM stops the node gracefully: it transfers leadership, finishes the requests in " +
       "progress, and exits with 0.",
   ],

@@ -41,7 +41,8 @@ const incr = command({
   aliases: ["inc", "increment", "incrby"],
   summary: "increment or decrement a counter",
   about: [
-    "Prints the new value. A new counter starts at 0. Retries at other nodes never count twice.",
+    "Adds N to the counter and prints the new value. A counter that does not exist starts at 0. If a node " +
+      "fails, the command retries on the other nodes without counting twice.",
     `KEY is ${KEY_RULE}.`,
   ],
   positionals: ["KEY"],
@@ -61,19 +62,23 @@ const incr = command({
     onLimit: defaulted("on-limit", "reject", {
       placeholder: "MODE",
       fallbackLabel: "reject",
-      help: "Beyond --min or --max, reject refuses the change, and saturate adds as much as fits.",
+      help:
+        "What to do if the change would exceed --min or --max. reject: refuse the change. saturate: add as " +
+        "much as the limit allows.",
       read: choice("reject", "saturate"),
     }),
     once: optional("once", {
       placeholder: "ID",
-      help: "Count only if the counter has not counted ID before.",
+      help: "Apply the increment only if this counter has not counted ID before, for example to count unique visitors.",
       read: text,
     }),
     event: EVENT_OPTION,
     expires: SHARED.expires,
     hold: optional("hold", {
       placeholder: "WHEN",
-      help: "With --event or --once: undo the increment at WHEN, a duration or a timestamp, unless it is confirmed or settled.",
+      help:
+        "With --event or --once: make the increment a hold, which is undone at WHEN unless you confirm or settle it " +
+        "first. WHEN is a duration or a timestamp, as for --expires.",
       read: text,
     }),
     renew: toggle("renew", "With --expires or --hold: replace the existing expiry."),
@@ -224,7 +229,10 @@ const list = command({
   name: "list",
   aliases: ["ls", "keys"],
   summary: "list counters",
-  about: ["An argument counts as --match if it contains *, ? or [, and as --prefix otherwise."],
+  about: [
+    "Prints keys and values, sorted by key unless you specify --order. An argument without a flag is " +
+      "treated as --match if it contains *, ? or [, and as --prefix otherwise.",
+  ],
   positionals: [],
   unflagged: ["match", "prefix"],
   options: {
@@ -233,7 +241,7 @@ const list = command({
     order: defaulted("order", "key", {
       placeholder: "ORDER",
       fallbackLabel: "key",
-      help: "key: in byte order. value: lowest first. -value: highest first.",
+      help: "The sort order. key: by key, in byte order. value: lowest value first. -value: highest value first.",
       read: choice("key", "value", "-value"),
     }),
     limit: SHARED.limit,
@@ -288,15 +296,16 @@ const set = command({
   aliases: ["put"],
   summary: "set a counter to a value",
   about: [
-    "Removes any expiry, unless you specify --expires. --if-revision, --if-absent and --if-exists protect another client's " +
-      "change.",
+    "Sets the counter to VALUE and prints the value. Any existing expiry is removed unless you specify " +
+      "--expires. To avoid overwriting another client's change, use --if-revision, --if-absent or " +
+      "--if-exists: the command is refused if the condition does not hold.",
   ],
   positionals: ["KEY", "VALUE"],
   options: {
     withoutHolds: toggle("without-holds", "VALUE is the count on the shelf: apply the open holds to it."),
     withHolds: toggle(
       "with-holds",
-      "VALUE includes the open holds. A counter with holds needs one of these two.",
+      "VALUE includes the open holds. A counter with holds needs this option or --without-holds.",
     ),
     expires: SHARED.expires,
     ifRevision: SHARED.ifRevision,
@@ -347,7 +356,11 @@ const expire = command({
   name: "expire",
   aliases: ["ttl"],
   summary: "set or remove the TTL of a counter",
-  about: ["WHEN is a TTL such as 90s, 1h30m or 24h, a timestamp such as 2030-01-31T00:00:00Z, or never."],
+  about: [
+    "Sets the counter's expiry and prints it. WHEN is a TTL such as 90s, 1h30m or 24h, a timestamp such as " +
+      "2030-01-31T00:00:00Z, or never. An expired counter is deleted, and the next increment creates a new " +
+      "one.",
+  ],
   positionals: ["KEY", "WHEN"],
   options: {
     ifRevision: SHARED.ifRevision,
@@ -380,9 +393,9 @@ const deleteCommand = command({
   aliases: ["del", "rm"],
   summary: "delete one or more counters",
   about: [
-    "Also deletes the counter's IDs, and prints 0, even if the counter does not exist.",
-    "With --prefix or --match instead of KEY, the command counts the matches, and asks for confirmation. It refuses a policy's " +
-      "periods: use raftally erase.",
+    "Deletes the counter with its events and --once IDs, and prints 0. The command succeeds even if the counter does not exist.",
+    "To delete many counters, specify --prefix or --match instead of KEY. The command shows how many counters match, and asks " +
+      "for confirmation. It refuses to delete the periods of a policy. To remove a customer, use raftally erase.",
   ],
   positionals: ["[KEY]"],
   options: DELETE_OPTIONS,
@@ -431,7 +444,9 @@ const allocate = command({
   name: "allocate",
   summary: "reserve a range of unique sequence numbers",
   about: [
-    "Prints the first and the last of the next COUNT numbers, which no other caller gets. A new counter starts at 1.",
+    "Reserves the next COUNT numbers of the counter, and prints the first and the last. No other caller " +
+      "receives these numbers. A new counter starts at 1. For example, an application can reserve 100 order " +
+      "numbers at once and assign them locally. Numbers that it does not assign are not reused.",
   ],
   positionals: ["KEY", "COUNT"],
   options: {
@@ -476,7 +491,10 @@ const COLUMNS: readonly Column[] = [
 const sum = command({
   name: "sum",
   summary: "add up the counters with a prefix",
-  about: ["Prints the exact sum under PREFIX, from a consistent snapshot."],
+  about: [
+    "Prints the exact sum of all counters whose key starts with PREFIX, from a consistent snapshot. With " +
+      "--depth, prints a table with the sum and the number of counters in each group of keys.",
+  ],
   positionals: ["[PREFIX]"],
   options: {
     depth: defaulted("depth", 0, {
@@ -536,8 +554,9 @@ const watchCommand = command({
   name: "watch",
   summary: "print changes as they happen",
   about: [
-    "Prints each new value of KEY, of a --prefix, or of all counters. Changes within 50 ms are merged. If the node fails, the " +
-      "watch continues at another without a gap.",
+    "Prints the new value whenever a counter changes. Watches KEY, the counters with --prefix, or by " +
+      "default all counters. Changes to one counter within 50 ms are merged into one line. If the node " +
+      "fails, the watch continues on another node without missing changes.",
     "Stops on Ctrl-C, after --limit " +
       "changes, or after --timeout. Exits with 1 if the timeout elapses before --limit is reached. " +
       "RAFTALLY_TIMEOUT does not stop a watch.",
@@ -561,7 +580,8 @@ const topCommand = command({
   name: "top",
   summary: "show the highest counters and their rates",
   about: [
-    "Shows the highest counters, and how much each and their sum change per second. Stops on Ctrl-C or after --timeout.",
+    "Shows the counters with the highest values. It also shows how much each counter, and the sum of all " +
+      "counters, changed per second since the previous refresh. Stops on Ctrl-C or after --timeout.",
     "With --per, prints the keys with the highest totals over a range of periods, and exits.",
   ],
   positionals: [],

@@ -16,15 +16,19 @@ import {
 export const DATABASES_GROUP: CommandGroup = {
   name: "databases",
   summary: "enable the Redis databases 1 to 15 after an upgrade",
-  about: ["A cluster from release 0.2.0 or older has only the Redis database 0 until you enable 1 to 15."],
+  about: [
+    "A new cluster has the Redis databases 0 to 15. A cluster that was created by release 0.2.0 or older has only " +
+      "database 0 until you enable the others.",
+  ],
 };
 
 const databasesEnable = command({
   name: "databases enable",
   summary: "let Redis clients select the databases 1 to 15",
   about: [
-    "Most clients ignore a refused SELECT, and then switch to their own, empty database when they reconnect. Move their " +
-      "counters as /docs/operations/upgrade-from-0x says.",
+    "Until the databases are enabled, SELECT is refused, and most clients use database 0 instead. After you enable them, " +
+      "these clients switch to their own, empty database when they reconnect. Before you run this command, see " +
+      "/docs/operations/upgrade-from-0x on any node for how to move their counters.",
     "No key may start with __db:. The databases cannot be disabled again.",
   ],
   positionals: [],

@@ -25,7 +25,9 @@ const OPTIONS = {
   idempotencyKey: SHARED.idempotencyKey,
   ...CLIENT_OPTIONS,
 };
-const IN_PERIOD = "With the hold's --per, the current and the previous period are searched.";
+const IN_PERIOD =
+  "If the hold was created with --per, specify the same --per. The command searches the current and the " +
+  "previous period.";
 
 /** Returns the hold that the argument ID or --event names, and the argument after it. @throws {UsageError} */
 function parseHold({ command, positionals, values: { event } }: ParsedBy<typeof OPTIONS>) {
@@ -106,7 +108,11 @@ const release = command({
 const resize = command({
   name: "resize",
   summary: "change the amount of a hold",
-  about: ["Adjusts the counter by the difference, within --min and --max, and prints its value.", IN_PERIOD],
+  about: [
+    "Sets the amount held for ID to AMOUNT, adjusts the counter by the difference, and prints the " +
+      "counter's value. If the new value would exceed --min or --max, the hold is left unchanged.",
+    IN_PERIOD,
+  ],
   positionals: ["KEY", "[ID]", "[AMOUNT]"],
   options: {
     min: optional("min", {

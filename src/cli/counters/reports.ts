@@ -38,8 +38,9 @@ const holds = command({
   name: "holds",
   summary: "list the holds of a counter",
   about: [
-    "Prints the counter's value, the total held, and each hold's amount and expiry.",
-    "With --json, each line is a page of up to 1,000 holds, with the totals when it was read.",
+    "Prints the counter's value and the total amount held, followed by each hold with its amount and expiry.",
+    "With --json, each line is a page of up to 1,000 holds. It includes the value, revision and total held " +
+      "when that page was read.",
   ],
   positionals: ["KEY"],
   options: {
@@ -113,7 +114,8 @@ const history = command({
   name: "history",
   summary: "read a counter over a range of periods",
   about: [
-    "Prints each period's value, and the total. Use the same --per, --zone and --anchor as for the increments.",
+    "Prints the value for each period, and the total. A period without a counter shows 0. --per is " +
+      "required. Use the same --per, --zone and --anchor as for the increments.",
   ],
   positionals: ["KEY"],
   options: {

@@ -27,7 +27,7 @@ export const GRANT_GROUP: CommandGroup = {
   name: "grant",
   summary: "give, list and void prepaid credit",
   about: [
-    "Credit pays for usage beyond the limit of a quota, starting with the running period's overage.",
+    "A grant gives a subject credit, which pays for usage beyond the limit of a quota, starting with the running period's overage.",
     "Changes need a token with the customers permission, or the cluster secret.",
   ],
 };
@@ -120,7 +120,9 @@ const voidGrant = command({
   name: "grant void",
   aliases: ["grant rm", "grant delete"],
   summary: "forfeit the unspent part of a grant",
-  about: ["Shows how much is spent, which stays spent without --rebill, and asks for confirmation."],
+  about: [
+    "Shows how much of the grant is spent, and asks for confirmation. The spent part stays spent, unless you specify --rebill.",
+  ],
   positionals: ["POLICY", "SUBJECT", "ID"],
   options: {
     rebill: toggle("rebill", "Bill the usage again that the grant has paid for in the running period."),

@@ -9,7 +9,8 @@ export const eraseCommand: Command = command({
   about: [
     "Shows what is stored about each subject, asks for confirmation, and removes its counters, events, grants, " +
       "overrides, plans, notices and changes in all policies. Rerun the command to resume if it is interrupted.",
-    "If a subject needs --force, the command says why, erases the others, and exits with 1.",
+    "Without --force, a subject that has a plan, live credit, a period that is open or may be unbilled, or other counters " +
+      "under POLICY:SUBJECT: is not erased. The command says what to do about it, erases the other subjects, and exits with 1.",
     "The token needs the customers and write permissions for all keys. With --json, each line has a subject, its " +
       "data, and the status erased, erasable (in a dry run) or active (not erased).",
   ],
@@ -30,8 +31,8 @@ export const applyExpiryCommand: Command = command({
   name: "policy apply-expiry",
   summary: "give a policy's stored periods its current expiry",
   about: [
-    "A stored period keeps its expiry when the policy's --expires is shortened. This command gives each period the current one. " +
-      "If that time has passed for some periods, it asks for confirmation, and removes them with their events, even if they are " +
+    "A stored period keeps its expiry when the policy's --expires is shortened. This command applies the current --expires to every period. " +
+      "If some periods would have expired by now, it asks for confirmation, and removes them with their events, even if they are " +
       "on no invoice. Rerun the command to resume if it is interrupted.",
     "The token needs the policies and write permissions for the prefix NAME:.",
   ],

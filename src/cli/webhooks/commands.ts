@@ -56,7 +56,7 @@ const add = command({
   options: {
     webhookName: optional("name", {
       placeholder: "NAME",
-      help: "Name the webhook. The default is default.",
+      help: "The webhook's name, which is default if you omit it.",
       read: text,
     }),
     webhookFrom: optional("from", {
@@ -136,7 +136,9 @@ const list = command({
 const rotate = command({
   name: "webhook rotate",
   summary: "give a webhook a new signing secret and print it",
-  about: ["The previous secret also signs for 24 hours. If it has leaked, rotate twice."],
+  about: [
+    "For 24 hours, messages are also signed with the previous secret. If that secret has leaked, rotate twice.",
+  ],
   positionals: ["NAME"],
   options: { reason: SHARED.reason, ...OPTIONS },
   defaults: DEFAULTS,

@@ -7,7 +7,9 @@ import { RESPONSE_SCHEMAS } from "./responses.ts";
 const opened = z.object({
   revision: whole.meta({ description: "The stream contains the changes after this revision" }),
   index: whole.meta({
-    description: "A list with this `minIndex` includes every change from before the stream",
+    description:
+      "Pass this index as `minIndex` when you list the counters. The listed values then include every change " +
+      "that was made before the stream started",
   }),
   term: whole,
   value: int64
@@ -41,7 +43,7 @@ const resync = z.object({
 });
 
 const clusterEvent = z.object({
-  seq: whole.meta({ description: "Counts from 1 in each process" }),
+  seq: whole.meta({ description: "The event's sequence number, which starts at 1 when the process starts" }),
   atMs: whole.meta({
     description: "The node's Unix time in ms, only for display",
   }),
@@ -52,7 +54,7 @@ const clusterEvent = z.object({
   }),
   term: whole,
   peer: nodeId.meta({ description: "The other node that the event concerns, if any" }).optional(),
-  text: z.string().meta({ description: "A description for people" }),
+  text: z.string().meta({ description: "A human-readable description of the event" }),
   election: z
     .object({
       term: whole.describe("The term that the election is for. A pre-vote precedes that term"),
@@ -70,7 +72,9 @@ const clusterEvent = z.object({
 const clusterResync = z.object({ reason: z.string().describe("Why the stream could not resume") });
 
 const percentiles = (what: string) =>
-  z.object({ count: whole, p50: ms, p99: ms, max: ms }).meta({ description: `Percentiles of ${what}` });
+  z
+    .object({ count: whole, p50: ms, p99: ms, max: ms })
+    .meta({ description: `Percentiles of ${what}, in ms` });
 const statusSnapshot = z.looseObject({
   status: RESPONSE_SCHEMAS.NodeStatus,
   atMs: whole.meta({ description: "The node's Unix time in ms" }),

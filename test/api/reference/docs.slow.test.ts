@@ -183,7 +183,7 @@ describe("the manual's search index", () => {
     const entry = (await entries()).find(({ id }) => id === "docs/reference/api#setCounter");
     expect(entry).toMatchObject({ page: "HTTP API", heading: "PUT /v1/counters/{key}" });
     expect(entry?.text).toContain(`curl -L -X PUT --json '{"value":5}' /v1/counters/visits`);
-    expect(entry?.text).toContain("With *, write only");
+    expect(entry?.text).toContain("Send * to write only");
     expect(entry?.text).toContain("Request body: SetBody. {");
   });
 

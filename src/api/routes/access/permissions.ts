@@ -12,8 +12,9 @@ export const readPermissions = route({
   tag: "Access",
   summary: "Read the caller's permissions",
   description:
-    "A token also has the permissions of anonymous clients. The `write` permission includes `count`, `count` includes " +
-    "`increment`, and `policies` includes `customers`.",
+    "Returns the key prefixes for which the caller has each permission. A token also has the permissions of " +
+    "anonymous clients. The `write` permission includes `count`, `count` includes `increment`, and " +
+    "`policies` includes `customers`. `token` is absent if the caller is anonymous.",
   help: "the permissions of your token",
   responses: {
     200: {

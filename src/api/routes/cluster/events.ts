@@ -27,9 +27,11 @@ export const watchCluster = route({
   tag: "Cluster",
   summary: "Stream events about elections, snapshots, connections and faults",
   description:
-    "Streams the node's events as server-sent events, beginning with the recent ones. If the node has restarted since " +
-    "`Last-Event-ID`, the stream starts with `resync`. Another member's stream closes when the connection to that member " +
-    "breaks.",
+    "Streams the events of the node that receives the request, as server-sent events. Each event includes " +
+    "a human-readable description. The stream starts with the recent events that the node has in memory. " +
+    "To resume, send the last event's ID in `Last-Event-ID`. If the node has restarted since that event, " +
+    "the stream starts with a `resync` event instead. If you use the `node` parameter to stream the events " +
+    "of another member, the stream closes when the connection to that member breaks.",
   help: "stream this node's elections, link changes and faults; ?pictures=250",
   query: query({
     pictures: wholeNumber(
@@ -41,11 +43,13 @@ export const watchCluster = route({
       .meta({
         example: 250,
         description:
-          "Also send a status snapshot (`event: picture`) every so many ms, and when the role or the leader changes.",
+          "Also send a status snapshot of the node (`event: picture`) at this interval, in ms. A status snapshot " +
+          "is also sent immediately when the node's role or leader changes.",
       }),
     after: z.string().optional().meta({
       example: "3f2a-17",
-      description: "The same as `Last-Event-ID`.",
+      description:
+        "Resume after the event with this ID. Use it if you cannot set the `Last-Event-ID` header.",
     }),
     node: z
       .string()
@@ -53,8 +57,9 @@ export const watchCluster = route({
       .optional()
       .meta({
         description:
-          "The ID of a member, or `*` for all reachable members. With `*`, the events of other members have no ID, so a resumed " +
-          "stream repeats them.",
+          "The ID of the member to report on, or `*` for all members in one stream. With `*`, the stream omits " +
+          "members that are unreachable. In this combined stream, the events of other " +
+          "members have no ID, so they are sent again when you resume the stream.",
       }),
   }),
   headers: header({

@@ -23,7 +23,8 @@ const checkLive = route({
   tag: "Health and metrics",
   summary: "Check whether the process is alive",
   description:
-    "A liveness probe. It succeeds even without a majority, so that a partition restarts no healthy node.",
+    "Use this route as a liveness probe. It succeeds even if the cluster has no majority, so that Kubernetes " +
+    "does not restart healthy nodes during a network partition.",
   help: {
     request: "GET  /livez, /readyz",
     text: "?verbose; /readyz?leader: whether this node is the leader",
@@ -47,8 +48,10 @@ const checkReady = route({
   tag: "Health and metrics",
   summary: "Check whether the node can serve requests",
   description:
-    "A readiness probe, or a load balancer's health check. The body of a 503 lists the checks. With `node`, the request needs " +
-    "the same token as `GET /v1/cluster`.",
+    "Use this route as a readiness probe or as a load balancer's health check. If the node is not ready " +
+    "for requests, the status is 503, and the body has one line for each check. Add the `leader` parameter " +
+    "if your load balancer should send all requests to the leader. With the `node` parameter, the request " +
+    "needs the same authentication as `GET /v1/cluster`.",
   help: false,
   unlimited: true,
   query: query({

@@ -21,8 +21,10 @@ export const readMetrics = route({
   tag: "Health and metrics",
   summary: "Get Prometheus metrics",
   description:
-    "With `Accept: application/json`, returns the first 1,000 counters instead, for scripts of other counter services. Only " +
-    "that form accepts `consistency` and `minIndex`, and it refuses `node`.",
+    "Returns the node's metrics in the Prometheus text format. With `Accept: application/json`, the route " +
+    "instead returns the first 1,000 counters in key order. This JSON format is for scripts written for " +
+    "other counter services. Only a request for JSON accepts `consistency` and `minIndex`, and it does not " +
+    "accept `node`.",
   help: "Prometheus metrics",
   unlimited: true,
   query: {

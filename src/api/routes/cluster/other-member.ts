@@ -14,9 +14,15 @@ import { ProblemError } from "../../http/problem.ts";
 import { NODE_ID_FORM } from "../../request/address.ts";
 import { requirePermissions } from "../../steps/access.ts";
 
-export const NODE = z.string().refine(isNodeId, `must be ${NODE_ID_FORM}`).optional().meta({
-  description: "The ID of the member to report on, which this node queries over its peer connection.",
-});
+export const NODE = z
+  .string()
+  .refine(isNodeId, `must be ${NODE_ID_FORM}`)
+  .optional()
+  .meta({
+    description:
+      "The ID of the member to report on. The node that receives the request queries that member over its " +
+      "peer connection.",
+  });
 
 export const NODE_ERRORS: readonly ErrorCode[] = [
   "MEMBER_NOT_FOUND",

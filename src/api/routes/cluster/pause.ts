@@ -17,8 +17,8 @@ export const resume = route({
   tag: "Cluster",
   summary: "Resume a restored or recovered cluster",
   description:
-    "A restored or recovered cluster lacks its latest writes, so it serves only the operator token, and sends no webhook. " +
-    "Repair it before you send this request. A repeat changes nothing.",
+    "A restored or recovered cluster lacks its latest writes, so it serves only the operator token, and sends no " +
+    "webhook. Repair it, and then send this request, as `raftally resume` does. Repeating the request changes nothing.",
   help: "resume a restored or recovered cluster",
   headers: withReason(NOT_IDEMPOTENT),
   body: noBody("resuming"),

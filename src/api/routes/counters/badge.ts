@@ -40,8 +40,9 @@ export const hitBadge = route({
   tag: "Counting",
   summary: "Count a visit and show the count as an image",
   description:
-    "The badge counts page views without JavaScript. HEAD requests and browser prefetches are not counted. This is the only " +
-    "GET route that changes data.",
+    "Returns a badge, which is an image that shows the counter's value. Use it to count visits to a page " +
+    "without JavaScript. Each time the image is loaded, the counter increases by 1. HEAD requests and " +
+    "browser prefetches are not counted. This is the only GET route that changes data.",
   help: false,
   param: { ...KEY, parse: (call) => parseBadgeKey(pathOf(call.target)) },
   query: query({

@@ -190,14 +190,17 @@ export const writeBatch = route({
   tag: "Counting",
   summary: "Apply up to 1,000 operations atomically",
   description:
-    "Applies the operations in order. If one fails, none is applied, and `position` in the error names it.\n\n" +
-    "`op` is `increment` (the default), `set`, `delete`, `expire`, `confirm`, `release` or `resize`. Each operation has a `key` " +
-    "and the fields of its route. `set`, `delete` and `expire` also accept `ifRevision`.\n\n" +
-    "Operations that share an `event` must be all new or all repeats; otherwise the batch fails with `EVENT_CONFLICT`. " +
-    "Different events are deduplicated one by one. Two increments with the same `key` and `once` ID fail with `EVENT_CONFLICT` " +
-    "unless both add 1, or the second makes the hold of the first permanent.\n\n" +
-    "If the batch exceeds several quotas, the error describes the quota that resets last. `Retry-After` gives the earliest time " +
-    "at which the whole batch fits.",
+    "Applies 1 to 1,000 operations in order. If one operation fails, none of them is applied. `position` " +
+    "in the error is then the zero-based index of the failed operation.\n\n" +
+    "The `op` field sets the type of an operation: `increment` (the default), `set`, `delete`, `expire`, " +
+    "`confirm`, `release` or `resize`. Each operation has a `key` and the fields of the corresponding " +
+    "route. `set`, `delete` and `expire` also accept `ifRevision`, which is the revision that the counter " +
+    'must have. Set `ifRevision` to 0 if the counter must not exist, or to `"any"` if it must exist.\n\n' +
+    "Operations that share an `event` must be all new or all repeats; otherwise the batch fails with " +
+    "`EVENT_CONFLICT`. Different events are deduplicated one by one. Two increments with the same `key` and `once` ID " +
+    "fail with `EVENT_CONFLICT` unless both add 1, or the second makes the hold of the first permanent.\n\n" +
+    "If the batch exceeds several quotas, the error describes the quota that resets last. " +
+    "`Retry-After` gives the earliest time at which the whole batch fits.",
   help: '{"operations":[{"key":"a","by":1}, ...]}, all or nothing',
   headers: IDEMPOTENT,
   body: customBody(

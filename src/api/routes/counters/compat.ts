@@ -368,7 +368,7 @@ const queryLabels = route({
   id: "queryLabels",
   tag: TAG,
   summary: "Read several counters",
-  description: "Keeps the request's order, and omits missing counters.",
+  description: "Returns the counters in the request's order, and omits those that do not exist.",
   help: false,
   query: query({
     expression: z.string("is missing").meta({

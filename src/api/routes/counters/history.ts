@@ -32,7 +32,9 @@ const readHistory = route({
   tag: "Reading",
   summary: "Read a counter over a range of periods",
   description:
-    `Returns each period that overlaps the range, oldest first, from one consistent snapshot. ${RANGE_RULE}\n\n` +
+    "Reads a counter that is incremented with `per`. Select a time range with `from`, `to` or `last`. The response has the " +
+    "value of each period that overlaps the range, oldest first, and the total of these values. All values are read from one " +
+    `consistent snapshot. A period without a counter has the value 0. ${RANGE_RULE}\n\n` +
     "The key `POLICY:SUBJECT` has the subject's own periods, whatever `anchor` is. Its `zone` is by default the subject's.",
   help: "?per=day&from=&to=&last=",
   param: KEY,
@@ -92,9 +94,13 @@ const rankKeys = route({
   tag: "Reading",
   summary: "Rank keys by their totals over a range of periods",
   description:
-    "Adds up each key's periods in the range, from one consistent snapshot, and lists the highest totals, with ties by key. " +
-    `\`per=day\` ignores hourly counters, and fails if the prefix has only other lengths. ${RANGE_RULE}\n\n` +
-    "The request scans the whole prefix, and gets `QUERY_TOO_LARGE` if that takes too long.",
+    "Ranks the keys that start with `prefix` and are incremented with `per`. For each key, the node adds " +
+    "up the values of the periods in the range. The response lists the keys with the highest totals, and " +
+    "sorts equal totals by key. All values are read from one consistent snapshot. Only periods of the " +
+    "length given in `per` are included, so `per=day` ignores hourly counters. If the prefix has only other lengths, the request fails. `leftOut` is the number of " +
+    "counters that are ignored because their `anchor` differs from that of the request. " +
+    `${RANGE_RULE}\n\n` +
+    "The request scans all counters with the prefix. A scan that takes too long fails with `QUERY_TOO_LARGE`.",
   help: "?prefix=&per=day&from=&to=&last=&limit=",
   query: query({
     prefix: PREFIX,

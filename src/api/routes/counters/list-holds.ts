@@ -29,8 +29,10 @@ export const listHolds = route({
   tag: "Reading",
   summary: "List a counter's holds",
   description:
-    "Returns the counter, the total of its holds, and one page of holds by ID, from one consistent snapshot. An expired hold is " +
-    "listed until the cluster has undone it.",
+    "Returns the counter's value and revision, the total of all its holds, and one page of holds sorted by " +
+    "ID. All of these are read from one consistent snapshot. To get the counter's value without the holds, " +
+    "subtract `held` from `value`. An expired hold is listed until the cluster has undone it. A counter " +
+    "that does not exist has the value 0 and the revision 0.",
   help: "?limit=&cursor=",
   param: KEY,
   query: query({

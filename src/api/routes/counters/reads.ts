@@ -38,8 +38,11 @@ const readCounter = route({
   tag: "Reading",
   summary: "Read a counter",
   description:
-    "With the `ETag` of an earlier response in `If-None-Match`, the status is 304 while the counter is unchanged.\n\n" +
-    "With `per`, the request reads the counter that an increment with the same `per`, `zone`, `anchor` and `at` would change.",
+    "By default, the value includes every acknowledged write. With `Accept: text/plain`, the response body " +
+    "contains only the value. If you send the `ETag` of an earlier response in `If-None-Match`, the status " +
+    "is 304 as long as the counter has not changed.\n\n" +
+    "With `per`, the request reads the counter that an increment with the same `per`, `zone`, `anchor` and " +
+    "`at` would change.",
   help: "?consistency=linearizable|stale&minIndex= (all reads accept these)",
   param: KEY,
   query: query({
@@ -97,10 +100,13 @@ const listCounters = route({
   tag: "Reading",
   summary: "List counters by prefix or glob pattern, sorted by key or value",
   description:
-    "Keys are sorted by their UTF-8 bytes. `order=value` sorts by ascending value, and `-value` by descending value.\n\n" +
-    "`match` is a glob pattern. `*` matches any text, `?` one character, `[a-z]` one in the range, and `[^a]` any except `a`. " +
-    "`\\` escapes the next character.\n\n" +
-    "`match` and a sort by value scan the whole prefix, and get `QUERY_TOO_LARGE` if that takes too long.",
+    "Returns one page of counters. To get the next page, send the response's `next` as `cursor`. By default, " +
+    "counters are sorted by the UTF-8 bytes of their keys. `order=value` sorts by ascending value, and " +
+    "`order=-value` by descending value.\n\n" +
+    "`match` is a glob pattern. `*` matches any text, `?` matches one character, `[a-z]` matches one " +
+    "character in the range, and `[^a]` matches any character except `a`. `\\` escapes the next character.\n\n" +
+    "A request that uses `match` or sorts by value scans all counters with the prefix. A scan that takes too " +
+    "long fails with `QUERY_TOO_LARGE`.",
   help: "?prefix=&match=&order=key|value|-value&limit=&cursor=",
   query: query({
     prefix: PREFIX,
@@ -109,7 +115,8 @@ const listCounters = route({
       .optional()
       .meta({
         example: "items:*",
-        description: "Return only keys that match this glob pattern. Write `+` as `%2B`.",
+        description:
+          "Return only keys that match this glob pattern. If a key contains a plus sign, write it as `%2B`.",
       }),
     order: choice(["key", "value", "-value"], "key, value or -value")
       .default("key")
@@ -161,16 +168,23 @@ const sumCounters = route({
   tag: "Reading",
   summary: "Sum counters by prefix",
   description:
-    "The sum and the number of counters come from one consistent snapshot.\n\n" +
-    "`depth` groups the counters by that many colon-separated segments after the prefix. With `prefix=items:&depth=1`, " +
-    "`items:acme:a` and `items:acme:b` form the group `items:acme:`, and a counter `items:acme` a separate one.",
+    "Adds up all counters whose keys start with `prefix`, and returns the sum and the number of counters. " +
+    "Both are read from one consistent snapshot. The sum is exact even if it exceeds 64 bits.\n\n" +
+    "To get subtotals as well, set `depth` to a number from 1 to 8. Colons split a key into segments, and " +
+    "the counters are grouped by the first `depth` segments after the prefix. For example, with " +
+    "`prefix=items:&depth=1`, the counters `items:acme:a` and `items:acme:b` form the group `items:acme:`. " +
+    "A counter named `items:acme` forms the separate group `items:acme`.",
   help: "?prefix=&depth=",
   query: query({
     prefix: PREFIX,
-    depth: wholeNumber(0, DEPTH_MAX).default(0).meta({
-      example: 1,
-      description: "The number of segments that form a group; 0 for no groups.",
-    }),
+    depth: wholeNumber(0, DEPTH_MAX)
+      .default(0)
+      .meta({
+        example: 1,
+        description:
+          "How many key segments after the prefix are used to group the counters. With 0, the response has no " +
+          "groups.",
+      }),
     ...FRESHNESS,
     skipNumbers: choice(["true", "false"]).optional().meta({
       description:
@@ -223,15 +237,17 @@ const queryCounters = route({
   tag: "Reading",
   summary: "Read several counters at once",
   description:
-    "Reads the counters that `key` or `expression` names, from one consistent snapshot. Missing counters are omitted. A request " +
-    "has up to 100 names, and a response up to 1,000 counters, beyond which `more` is true.\n\n" +
-    "If a library builds the URL, repeat `key`, because libraries encode commas. In `expression`, `%2C` is a comma inside a " +
-    "key. An entry that contains `*`, `?` or `[` is a glob pattern, and `\\` escapes the next character.",
+    "Reads the counters that `key` or `expression` names, from one consistent snapshot. The response omits counters " +
+    "that do not exist. A request can have up to 100 names, and the response has up to 1,000 counters. If more match, " +
+    "`more` in the response is true.\n\n" +
+    "If a library builds the URL, repeat `key`, because libraries encode commas. In `expression`, `%2C` is a comma " +
+    "inside a key. An entry that contains `*`, `?` or `[` is a glob pattern, and `\\` escapes the next character.",
   help: "?key=a&key=b, or ?expression=a,b,items:*",
   query: query({
     expression: z.string().optional().meta({
       example: "visits,items:*",
-      description: "Comma-separated keys and glob patterns. Write `+` as `%2B`.",
+      description:
+        "Comma-separated keys and glob patterns. If a key contains a plus sign, write it as `%2B`.",
     }),
     ...FRESHNESS,
     key: z.array(z.string()).optional().meta({ description: "A literal key. Repeat it for each counter." }),

@@ -39,28 +39,38 @@ export const watchCounters = route({
   tag: "Watching",
   summary: "Stream changes to counters",
   description:
-    "Streams changes in order, as server-sent events. After `open`, each counter gets at most one `change` every 50 ms, with " +
-    "its latest value. On one connection, the events' ranges of revisions have no gaps and do not overlap.\n\n" +
-    "To resume on any node, send the last event's `id` as `Last-Event-ID`, as `EventSource` does, or as `after`. If the node no " +
-    "longer has those changes, it sends `resync`.\n\n" +
-    "For the current values, list the counters with the `index` of `open` as `minIndex`.\n\n" +
-    "The node disconnects a client that reads too slowly. An idle stream gets a comment line every 10 s.",
+    "Streams changes in order, as server-sent events. The first event is `open`, which contains the " +
+    "current `revision`. After that, the node sends a `change` event for each counter that changes, at " +
+    "most once every 50 ms per counter. If a counter changes several times within 50 ms, you get one event " +
+    "with the latest value. Each event covers a range of revisions, which its `from` and `to` fields give. " +
+    "On one connection, these ranges have no gaps and do not overlap.\n\n" +
+    "To resume on any node, send the `id` of the last event in the `Last-Event-ID` header or in the " +
+    "`after` parameter. A browser's `EventSource` sends the header automatically. If the node no longer " +
+    "has the changes since that event, it sends a `resync` event. In that case, read the counters again, " +
+    "and continue from the revision in the `resync` event.\n\n" +
+    "To get the current values as well as the changes, open the stream first. Then list the counters, and " +
+    "pass the `index` of the `open` event as `minIndex`.\n\n" +
+    "The node disconnects a client that reads too slowly. The client can then reconnect and resume the " +
+    "stream. On an idle stream, the node sends a comment line every 10 s.",
   help: "stream changes; ?key=|prefix=&after=",
   query: query({
     key: z.string().optional().meta({
       example: "visits",
-      description: "Watch only this counter. Write `+` as `%2B`.",
+      description: "Watch only this counter. If a key contains a plus sign, write it as `%2B`.",
     }),
     prefix: PREFIX.meta({
       example: "items:",
-      description: "Watch only this prefix. By default, all counters are watched. Write `+` as `%2B`.",
+      description:
+        "Watch only counters whose keys start with this prefix. If you send neither `key` nor `prefix`, all " +
+        "counters are watched. If a key contains a plus sign, write it as `%2B`.",
     }),
     // `after` is declared as a string, because it is parsed as a number only if there is no Last-Event-ID header.
     after: z.string().optional().meta({
       type: "integer",
       minimum: 0,
       example: 12,
-      description: "Resume after this revision.",
+      description:
+        "Resume after this revision. This parameter has the same effect as the `Last-Event-ID` header.",
     }),
     consistency: FRESHNESS.consistency,
   }),

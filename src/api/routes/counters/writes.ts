@@ -64,8 +64,10 @@ export function toSet(
   return expires === "keep" ? { ...set, keepExpiry: true } : { ...set, expiry: expires, refusesPast: true };
 }
 
-const IN_PERIOD = "For a period, send the same `per`, `zone` and `anchor` as in the increments.";
-const TTL_IN_PERIOD = `${IN_PERIOD} A duration in \`expires\` then starts at the period's end.`;
+const IN_PERIOD =
+  "With `per`, the request applies to the counter of the current period, or of the period that contains `at`. " +
+  "Send the same `per`, `zone` and `anchor` as in the increments.";
+const TTL_IN_PERIOD = `${IN_PERIOD} A duration in \`expires\` is then measured from the end of the period.`;
 
 const setCounter = route({
   method: "PUT",
@@ -76,8 +78,10 @@ const setCounter = route({
   tag: "Counting",
   summary: "Set a counter, with an optional revision check",
   description:
-    "For a compare-and-set, send the `ETag` of an earlier read in `If-Match`.\n\n" +
-    'A set removes the expiry, unless it has a new `expires` or `"expires":"keep"`.\n\n' +
+    "Sets the counter to `value`. For a compare-and-set, send the `ETag` of an earlier read in `If-Match`. " +
+    "To create the counter only if it does not exist, send `If-None-Match: *`.\n\n" +
+    'Setting a counter removes its expiry. Send `expires` to set a new expiry, or `"expires":"keep"` to keep ' +
+    "the current expiry. If the new expiry is in the past, the request fails with `EXPIRY_PASSED`.\n\n" +
     TTL_IN_PERIOD,
   help: '{"value":5}; If-Match: "12" writes only at that revision; the same for DELETE',
   param: KEY,
@@ -138,10 +142,12 @@ const expireCounter = route({
   tag: "Counting",
   summary: "Set or remove a counter's expiry (TTL)",
   description:
-    '`"never"` removes the expiry, and a timestamp in the past expires the counter at once. The counter gets a new revision.\n\n' +
-    `${TTL_IN_PERIOD}\n\n` +
-    "Expiry follows the cluster's time, so one wrong clock cannot make it early. It can be 100 ms late, and waits while there " +
-    "is no leader.",
+    'Makes the counter expire after a duration or at a timestamp. `"never"` removes the expiry. The ' +
+    "counter keeps its value and gets a new revision. A timestamp in the past makes the counter expire " +
+    `immediately.\n\n${TTL_IN_PERIOD}\n\n` +
+    "Expiry uses the cluster's time, which a majority of the nodes agree on. A wrong clock on one node " +
+    "therefore cannot make a counter expire early. A counter can expire up to 100 ms late. If the cluster " +
+    "has no leader, no counter expires until a leader is elected.",
   help: '{"expires":"1h"} sets a TTL; increments also accept it: {"max":100,"expires":"1m"}',
   param: KEY,
   headers: conditional({ creates: false }),
@@ -186,7 +192,9 @@ const deleteCounter = route({
   id: "deleteCounter",
   tag: "Counting",
   summary: "Delete a counter",
-  description: `Also deletes its \`once\` IDs. If the counter does not exist, \`changed\` is false.\n\n${IN_PERIOD}`,
+  description:
+    "Deletes the counter and its `once` IDs. The request also succeeds if the counter does not exist; " +
+    `\`changed\` is then false.\n\n${IN_PERIOD}`,
   help: false,
   param: KEY,
   query: query(periodParameters),
@@ -226,11 +234,15 @@ const allocateNumbers = route({
   tag: "Counting",
   summary: "Reserve a range of unique numbers",
   description:
-    "Allocates `count` consecutive numbers, starting at 1 in a new counter. No other request gets them, as long as the counter " +
-    "is never decreased or deleted. Numbers that a client does not use leave a gap.\n\n" +
-    "With `event`, a repeat gets the same numbers for as long as the counter exists. It fails with `EVENT_CONFLICT` if `count` " +
-    "differs, or if the ID is held or was counted by `once`.\n\n" +
-    "With `per`, the numbers restart at 1 in each period, and `key` in the response includes the period, as in `invoices:2026`.",
+    "Allocates `count` consecutive numbers, and returns the first as `from` and the last as `to`. For a " +
+    "new counter, the first number is 1. No other request gets any of these numbers, as long as the " +
+    "counter is never decreased or deleted. A retry with the same idempotency key gets the same numbers. " +
+    "`max` is the highest number that may be allocated. If a client crashes before it uses its numbers, " +
+    "the sequence has a gap.\n\n" +
+    "With `event`, a repeat gets the same numbers for as long as the counter exists. It fails with " +
+    "`EVENT_CONFLICT` if `count` differs, or if the ID is held or was counted by `once`.\n\n" +
+    "With `per`, the numbers restart at 1 in each period, and `key` in the response includes the period, " +
+    "as in `invoices:2026`.",
   help: '{"count":100}: a range of unique numbers',
   param: KEY,
   headers: IDEMPOTENT,

@@ -36,7 +36,8 @@ export const readLimitActivity = route({
     `Returns each policy's calls in the last minute, and the ${LISTED_MAX} subjects with the most calls over their limit in ` +
     `the last ${SUBJECT_MINUTES} minutes. The counts come from the memory of all reachable members. If hundreds of subjects ` +
     "are refused in one minute, their counts may be too low or missing.\n\n" +
-    "The response has only the policies and subjects whose prefix the caller's permissions cover.",
+    "The response has only the policies and subjects for whose prefix, `POLICY:` or `POLICY:SUBJECT:`, the caller " +
+    "has the `read`, `customers` or `policies` permission.",
   help: "?policy=: the most refused subjects",
   query: query({
     policy: z

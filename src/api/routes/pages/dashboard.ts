@@ -27,7 +27,8 @@ const home = route({
   id: "home",
   tag: "Pages",
   summary: "Show the dashboard, or a list of routes in plain text",
-  description: "A client that accepts `text/html` gets the dashboard, if it is built.",
+  description:
+    "A client that accepts `text/html` gets the dashboard, if it is built. Other clients get a list of the routes.",
   help: false,
   query: ANY_QUERY,
   responses: {
@@ -103,7 +104,7 @@ const readAsset = route({
   id: "readAsset",
   tag: "Pages",
   summary: "Get a script, style sheet or image that the dashboard uses",
-  description: "Its name has a hash, so clients can cache it indefinitely.",
+  description: "The file name contains a hash of the content, so clients can cache the file indefinitely.",
   help: false,
   param: {
     parameters: [

@@ -139,7 +139,7 @@ export const DOCS_ROUTES = [
     path: DOCUMENT_PATH,
     id: "readDocument",
     summary: "Get this API as an OpenAPI 3.1 document",
-    description: "It comes from the schemas that validate requests.",
+    description: "The document is generated from the schemas that validate requests.",
     responses: {
       200: { description: "The document.", content: { "application/json": { schema: "OpenApiDocument" } } },
     },
