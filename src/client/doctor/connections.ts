@@ -51,6 +51,6 @@ export function sheddingFinding(id: string): Finding {
     about: id,
     what: `${id} gets more requests than it can serve before their callers time out, so it refuses some of them.`,
     todo: "Give the busiest callers' tokens a rate limit, or give the node more CPU. It recovers by itself when the load falls.",
-    section: "A node is overloaded",
+    section: "Overload",
   };
 }

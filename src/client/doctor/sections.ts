@@ -7,7 +7,7 @@ const SECTIONS = {
   "A follower is behind": "docs/operations/diagnose.md#a-follower-is-behind",
   "A follower cannot reach its leader": "docs/operations/diagnose.md#a-follower-cannot-reach-its-leader",
   "A node is slow or sick": "docs/operations/diagnose.md#a-node-is-slow-or-sick",
-  "A node is overloaded": "docs/operations/diagnose.md#a-node-is-overloaded",
+  Overload: "docs/operations/overload.md#overload",
   "Too many connections": "docs/operations/diagnose.md#too-many-connections",
   "Background work is behind": "docs/operations/diagnose.md#background-work-is-behind",
   "Add a node": "docs/operations/members.md#add-a-node",

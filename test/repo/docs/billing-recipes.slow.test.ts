@@ -58,7 +58,7 @@ describe("the invoice job", { timeout: 180_000 }, () => {
       `raftally policy set tokens --max 100 --per month >&2
       ${record(events)} >&2
       raftally policy update tokens --late-events 3d --yes >&2
-      ${/^raftally token create invoices.*/m.exec(findBlock("docs/how-to/paid-api.md", "access require"))?.[0]}
+      ${/^raftally token create invoices.*/m.exec(findBlock("docs/how-to/paid-api.md", "token create"))?.[0]}
       raftally access require >&2`,
     );
     const job = `export RAFTALLY_TOKEN=${token}\n${JOB}`;
