@@ -64,7 +64,7 @@ export function commandHelp(command: Command): string {
   const column = Math.max(...rows.map(([left]) => left.length)) + 4;
   return `${[
     `Usage: ${["raftally", command.name, ...command.positionals, ...unflagged(command), "[options]"].join(" ")}`,
-    ...command.about.flatMap((paragraph) => ["", ...wrap(paragraph, 0)]),
+    ...[toSentence(command.summary), ...command.about].flatMap((paragraph) => ["", ...wrap(paragraph, 0)]),
     "",
     ...formatAliases(command),
     "Options:",
@@ -76,6 +76,10 @@ export function commandHelp(command: Command): string {
     "Exit codes:",
     ...command.exits.flatMap((name) => twoColumns(`  ${EXIT[name]}`, EXIT_MEANINGS[name], 5)),
   ].join("\n")}\n`;
+}
+
+function toSentence(summary: string): string {
+  return `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.`;
 }
 
 /** Returns the placeholder for an option that may be given without its flag, such as the `[N]` in `incr KEY [N]`. */

@@ -66,6 +66,13 @@ describe("the CLI's help", () => {
     },
   );
 
+  it("says what each command does before it gives the details", async () => {
+    for (const { name, summary } of COMMANDS) {
+      const [, first = ""] = (await raftally([...name.split(" "), "--help"])).out.split("\n\n");
+      expect(first.toLowerCase()).toBe(`${summary.toLowerCase()}.`);
+    }
+  });
+
   it("prints a command's usage for `help COMMAND`", async () => {
     expect((await raftally(["help", "incr"])).out).toContain("Usage: raftally incr KEY [N] [options]");
   });
