@@ -33,14 +33,6 @@ export function formatTimestamp(time: string | number): string {
   return `${new Date(time).toISOString().slice(0, -5).replace("T", " ")} UTC`;
 }
 
-export const EXPIRY_HINT = "A duration such as 90d, or a date such as 2030-01-31, which means 00:00 UTC.";
-
-/** Rewrites a date, or a time from {@link formatTimestamp}, as the API's timestamp. Any other text stays as it is. */
-export function normalizeExpiry(text: string): string {
-  const [, date, time = "00:00"] = /^(\d{4}-\d\d-\d\d)(?: (\d\d:\d\d(?::\d\d)?) UTC)?$/i.exec(text) ?? [];
-  return date === undefined ? text : `${date}T${time}Z`;
-}
-
 /** Abbreviates a large number: "12.3K". Beyond the trillions, which have the last suffix: "4.6E18". */
 export function formatCompact(value: number): string {
   return (Math.abs(value) < 1e15 ? COMPACT : SCIENTIFIC).format(value);

@@ -208,29 +208,6 @@ it(
 );
 
 it(
-  "keeps a newly opened dialog open when the request of an earlier, cancelled dialog completes",
-  SLOW,
-  async (context) => {
-    await stage.begin(context);
-    const { node } = await startCustomer();
-    const { page } = await stage.open(`${node.url}/subjects?name=globex`);
-    let release = (): void => undefined;
-    const released = new Promise<void>((resolve) => {
-      release = resolve;
-    });
-    await page.route("**/grants/*", (route) => released.then(() => route.continue()));
-    await page.getByRole("button", { name: "Grant credit…" }).click();
-    await page.getByLabel("Amount").fill("100");
-    await page.keyboard.press("Enter");
-    await page.getByRole("button", { name: "Cancel" }).click();
-    await page.getByRole("button", { name: "Change plan…" }).click();
-    release();
-    await page.locator(".one-actions [role=status]", { hasText: "100" }).waitFor();
-    expect(await page.getByLabel("Plan", { exact: true }).count()).toBe(1);
-  },
-);
-
-it(
   "grants credit only once if the user reloads and resubmits after a lost response",
   SLOW,
   async (context) => {
@@ -388,6 +365,7 @@ it("shows a customer as out of credit if its grant was spent in an earlier perio
   ]);
   await page.getByRole("link", { name: "acme" }).click();
   await page.getByRole("button", { name: "Grant credit…" }).click();
+  await page.getByLabel("Policy", { exact: true }).selectOption("tokens");
   await page.getByLabel("Amount").fill("10");
   await expectTexts(page, "dialog dd", ["0", "10"]);
   await page.getByLabel("ID", { exact: true }).fill("order-1");

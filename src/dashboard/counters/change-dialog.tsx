@@ -66,22 +66,14 @@ export function ChangeDialog({ counterKey, kind, guard, caution, onClose }: Chan
             onInput={setText}
           />
         )}
-        {kind === "set" &&
-          Boolean(before?.held) &&
-          [true, false].map((choice) => (
-            <label class="change-force" key={choice}>
-              <input
-                type="radio"
-                name="holds"
-                checked={withoutHolds === choice}
-                disabled={isSent}
-                onChange={() => setWithoutHolds(choice)}
-              />
-              {choice
-                ? "The value excludes the holds, like a count of the items on a shelf."
-                : "The value includes the holds."}
-            </label>
-          ))}
+        {kind === "set" && !!before?.held && (
+          <HoldsChoice
+            held={before.held}
+            withoutHolds={withoutHolds}
+            isLocked={isSent}
+            onChoose={setWithoutHolds}
+          />
+        )}
         {before === undefined && isBusy && <p class="faint">Reading the counter…</p>}
         {before !== undefined && <Preview change={change} before={before} guard={usedGuard} />}
         {label === undefined && typeof parsed === "string" && <p>{parsed}</p>}
@@ -140,6 +132,53 @@ function Field({ label, text, problem, isLocked, onInput }: FieldProps): VNode {
   );
 }
 
+/** Holds subtract from a counter of stock, and add to a counter of the items that are taken. */
+const HOLD_EXAMPLES = {
+  stock: {
+    excludes:
+      "Example: 10 items are on the shelf, and 3 of them are reserved. Enter 10, and the counter becomes 7.",
+    includes:
+      "Example: 10 items are on the shelf, and 3 of them are reserved. Enter the 7 that are still for sale.",
+  },
+  taken: {
+    excludes: "Example: 10 items are sold, and 3 more are reserved. Enter 10, and the counter becomes 13.",
+    includes: "Example: 10 items are sold, and 3 more are reserved. Enter the 13 that are taken.",
+  },
+} as const;
+
+interface HoldsChoiceProps {
+  readonly held: bigint;
+  readonly withoutHolds: boolean | undefined;
+  readonly isLocked: boolean;
+  readonly onChoose: (withoutHolds: boolean) => void;
+}
+
+function HoldsChoice({ held, withoutHolds, isLocked, onChoose }: HoldsChoiceProps): VNode {
+  const examples = HOLD_EXAMPLES[held < 0n ? "stock" : "taken"];
+  const option = (choice: boolean, verb: keyof typeof examples): VNode => (
+    <label class="change-force">
+      <input
+        type="radio"
+        name="holds"
+        checked={withoutHolds === choice}
+        disabled={isLocked}
+        onChange={() => onChoose(choice)}
+      />
+      <span>
+        The value {verb} the holds.
+        <br />
+        <span class="faint">{examples[verb]}</span>
+      </span>
+    </label>
+  );
+  return (
+    <>
+      {option(true, "excludes")}
+      {option(false, "includes")}
+    </>
+  );
+}
+
 interface PreviewProps {
   readonly change: Edit | undefined;
   readonly before: Before;
@@ -147,7 +186,7 @@ interface PreviewProps {
 }
 
 function Preview({ change, before, guard }: PreviewProps): VNode {
-  const { value, expiry, notes } = previewChange(change, before, Date.now());
+  const { value, expiry, notes, warning } = previewChange(change, before, Date.now());
   const row = (name: string, [old, next]: readonly [string, string]): VNode => (
     <tr>
       <th scope="row">{name}</th>
@@ -170,6 +209,11 @@ function Preview({ change, before, guard }: PreviewProps): VNode {
           {row("Expires", expiry)}
         </tbody>
       </table>
+      {warning !== undefined && (
+        <p class="change-caution" role="status">
+          {warning}
+        </p>
+      )}
       {notes.map((note) => (
         <p key={note}>{note}</p>
       ))}

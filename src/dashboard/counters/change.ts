@@ -2,7 +2,8 @@
 
 import { durationMs, INCREMENT_MAX, isAmbiguousDuration } from "../../base/index.ts";
 import type { Counter, ExpireOperation, Operation } from "../../client/index.ts";
-import { EXPIRY_HINT, formatInteger, formatTimestamp, normalizeExpiry, parseInteger } from "../format.ts";
+import { EXPIRY_HINT, findDateProblem, normalizeExpiry } from "../expiry.ts";
+import { formatInteger, formatTimestamp, parseInteger } from "../format.ts";
 
 export type Edit =
   | { readonly kind: "add"; readonly by: bigint }
@@ -61,8 +62,10 @@ function isInt64(value: bigint): boolean {
 function expiryProblem(text: string, nowMs: number): string | undefined {
   if (text === "never") return undefined;
   if (isAmbiguousDuration(text)) return "Write m for minutes. For months, use days, such as 30d.";
+  const dateProblem = findDateProblem(text);
+  if (dateProblem !== undefined) return dateProblem;
   const atMs = expiryMs(text, nowMs);
-  if (Number.isNaN(new Date(atMs).getTime())) return `${EXPIRY_HINT} To keep the counter, enter never.`;
+  if (Number.isNaN(new Date(atMs).getTime())) return EXPIRY_HINT;
   return atMs > nowMs ? undefined : "The expiry must be in the future. To remove the counter now, delete it.";
 }
 
@@ -96,6 +99,7 @@ export interface Preview {
   readonly expiry: readonly [before: string, after: string];
   /** Further consequences, one sentence each. */
   readonly notes: readonly string[];
+  readonly warning?: string | undefined;
 }
 
 /** Without a valid change, the second column is left open. */
@@ -118,13 +122,34 @@ export function previewChange(change: Edit | undefined, before: Before, nowMs: n
     const notes = [`When the counter expires, it is deleted with ${lost}.`];
     return { value: [value, value], expiry: [expiry, after], notes };
   }
-  const held = change.kind === "set" && change.withoutHolds ? (before.held ?? 0n) : 0n;
-  const after = formatInteger(change.kind === "add" ? before.value + change.by : change.value + held);
-  const notes =
-    change.kind === "set" && holds !== undefined
-      ? [`The counter keeps ${holds}. A hold that expires or is released is subtracted from the new value.`]
-      : [];
-  return { value: [value, after], expiry: [expiry, kept], notes };
+  if (change.kind === "add")
+    return { value: [value, formatInteger(before.value + change.by)], expiry: [expiry, kept], notes: [] };
+  const { held = 0n } = before;
+  const after = change.value + (change.withoutHolds ? held : 0n);
+  const notes = holds === undefined ? [] : [`The counter keeps ${holds}.${describeRelease(after, held)}`];
+  return {
+    value: [value, formatInteger(after)],
+    expiry: [expiry, kept],
+    notes,
+    warning: warnBelowZero(after, held),
+  };
+}
+
+/** A release undoes its hold, so the release of reserved stock, whose amount is negative, raises the value. */
+function describeRelease(value: bigint, held: bigint): string {
+  if (held === 0n) return "";
+  const direction = held < 0n ? "rises" : "falls";
+  return ` If all holds expire or are released, the value ${direction} to ${formatInteger(value - held)}. Confirming a hold keeps the value.`;
+}
+
+function warnBelowZero(value: bigint, held: bigint): string | undefined {
+  if (held < 0n && value < 0n)
+    return `The result is below 0: the holds exceed the stock by ${formatInteger(-value)}.`;
+  if (held > 0n && value < held)
+    return value < 0n
+      ? "The result is below 0."
+      : "The value falls below 0 if the holds expire or are released.";
+  return undefined;
 }
 
 function describeHolds({ holds }: Before): string | undefined {

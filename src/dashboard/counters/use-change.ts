@@ -48,6 +48,8 @@ const CONFLICTS: readonly (FailureCode | undefined)[] = ["REVISION_MISMATCH", "L
 const FINAL: typeof CONFLICTS = [...CONFLICTS, "COUNTER_NOT_FOUND", "COUNTER_OVERFLOW"];
 const CONFLICT =
   "The counter has changed, so your change was not applied. The preview now shows the new state.";
+const DELETED =
+  "The counter has been deleted or has expired, so your change was not applied. It would create the counter again.";
 const UNKNOWN = "No response arrived, so the change may or may not have been applied.";
 
 export function useChange(key: string, onDone: (result: Changed | undefined) => void): ChangeFlow {
@@ -80,6 +82,16 @@ export function useChange(key: string, onDone: (result: Changed | undefined) => 
       await load(CONFLICT);
     }
   };
+  // Without a guard, a change would bring back a deleted key, which may contain the name of an erased subject.
+  const runUnlessDeleted = async (attempt: Attempt): Promise<void> => {
+    update({ isBusy: true, message: undefined });
+    try {
+      const counter = await writer.client().get(key, { timeoutMs: REQUEST_TIMEOUT_MS });
+      await (counter === undefined ? load(DELETED) : run(attempt));
+    } catch (error) {
+      update({ message: `Nothing was changed. ${describeError(error)}` });
+    }
+  };
   useLayoutEffect(() => void load(), []);
   const { before, unresolved } = progress;
   return {
@@ -88,7 +100,8 @@ export function useChange(key: string, onDone: (result: Changed | undefined) => 
     send: (change, guard) => {
       if (before === undefined) return;
       const operations = changeOperations(change, before, guard);
-      void run({ operations, idempotencyKey: randomKey(), firstSentMs: Date.now() });
+      const attempt = { operations, idempotencyKey: randomKey(), firstSentMs: Date.now() };
+      void (guard === "none" && before.revision > 0 ? runUnlessDeleted(attempt) : run(attempt));
     },
     retry: () => {
       if (unresolved === undefined) return;

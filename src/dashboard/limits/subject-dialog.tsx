@@ -7,7 +7,9 @@ import { ReasonField, readReason } from "../changes/reason-field.tsx";
 import { formatInteger, formatSubject, formatTimestamp, parseInteger } from "../format.ts";
 import { Dialog } from "../operations/dialog.tsx";
 import { Field, readField, Select } from "../operations/field.tsx";
-import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
+import type { RequestCallbacks } from "../operations/request-form.tsx";
+import { hasLimitData } from "../subjects/stored.ts";
+import { SubjectForm } from "../subjects/subject-form.tsx";
 import { fillForm, saveOverride } from "./override-form.ts";
 import { type LimitUsage, sumOverage } from "./read-usage.ts";
 import { WriteOff } from "./write-off.tsx";
@@ -79,7 +81,9 @@ export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: D
   };
   return (
     <Dialog title={`${title} ${formatSubject(subject)} in ${policy}`} onClose={callbacks.onClose}>
-      <RequestForm
+      <SubjectForm
+        subject={subject}
+        showsData={hasLimitData(usage)}
         send={send}
         action={action}
         tone={change === "override" ? "primary" : "danger"}
@@ -114,7 +118,7 @@ export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: D
             />
           ))}
         <ReasonField />
-      </RequestForm>
+      </SubjectForm>
     </Dialog>
   );
 }

@@ -4,7 +4,7 @@ import { visible } from "../../base/index.ts";
 import type { CreateTokenOptions, NewToken, Right, Rights } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
 import { ReasonField, readReason } from "../changes/reason-field.tsx";
-import { EXPIRY_HINT, normalizeExpiry } from "../format.ts";
+import { EXPIRY_HINT, parseOptionalExpiry } from "../expiry.ts";
 import { Dialog } from "./dialog.tsx";
 import { Field, readField } from "./field.tsx";
 import { type RequestCallbacks, RequestForm } from "./request-form.tsx";
@@ -19,6 +19,8 @@ const PERMISSIONS: Readonly<Record<Right, string>> = {
   policies: "Change policies and plans, and do all that customers allows.",
   operate: "Manage members, backups and tokens.",
 };
+
+const STAR_INSIDE = "A prefix is the start of a key, so it can have a * only at its end.";
 
 interface Grant {
   readonly id: number;
@@ -88,23 +90,33 @@ export function CreateToken({
 }
 
 function readOptions(fields: FormData): CreateTokenOptions {
-  const [expires, tenant, requests, seconds] = ["expires", "tenant", "requests", "seconds"].map((name) =>
-    readField(fields, name),
-  );
+  const expires = parseOptionalExpiry(readField(fields, "expires"));
+  const tenant = readField(fields, "tenant");
+  const requests = readField(fields, "requests");
+  const seconds = readField(fields, "seconds");
   if (seconds && !requests)
     throw new Error("Enter the number of requests for the rate limit, or clear the seconds.");
   return {
     ...readReason(fields),
-    ...(expires && expires !== "never" ? { expires: normalizeExpiry(expires) } : {}),
+    ...(expires ? { expires } : {}),
     ...(tenant ? { tenant } : {}),
     ...(requests ? { rateLimit: { requests: Number(requests), seconds: Number(seconds || 1) } } : {}),
   };
 }
 
+/** The list of tokens shows the prefix `stock:` as `stock:*`, so users enter it in either form. */
+function withoutFinalStar(prefix: string): string {
+  return prefix.replace(/\*$/, "");
+}
+
+/** @throws {Error} with a message for the user. */
 function toRights(grants: readonly Grant[]): Rights {
   const rights: Partial<Record<Right, string[]>> = {};
-  for (const { permission, prefix } of grants)
+  for (const { permission, prefix: text } of grants) {
+    const prefix = withoutFinalStar(text);
+    if (prefix.includes("*")) throw new Error(STAR_INSIDE);
     rights[permission] = [...new Set([...(rights[permission] ?? []), prefix])];
+  }
   return rights;
 }
 
@@ -174,8 +186,10 @@ function GrantFields({
   );
 }
 
-function describeScope({ permission, prefix }: Grant): string {
+function describeScope({ permission, prefix: text }: Grant): string {
   if (permission === "operate") return "";
+  const prefix = withoutFinalStar(text);
+  if (prefix.includes("*")) return STAR_INSIDE;
   return prefix === "" ? "Applies to all keys." : `Applies to keys that start with “${visible(prefix)}”.`;
 }
 
@@ -197,8 +211,8 @@ export function TokenSecret({
   return (
     <div class="ops-secret">
       <label for={`secret-${name}`}>
-        <strong>Secret of {name}.</strong> Copy it now. It is not shown again, because the cluster stores only
-        its hash.
+        <strong>Secret of {name}.</strong> Copy it now. After Done or a reload, it is not shown again, because
+        the cluster stores only its hash.
       </label>
       <input
         class="field mono"

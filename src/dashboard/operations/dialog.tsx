@@ -8,7 +8,10 @@ interface DialogProps {
   readonly children: ComponentChildren;
 }
 
-/** A modal dialog. When it closes, the browser returns the focus to the element that opened it. */
+/**
+ * A modal dialog. When it closes, the browser returns the focus to the element that opened it. It stays open while the
+ * request of its `RequestForm` is pending, because closing it would not cancel the request.
+ */
 export function Dialog({ title, onClose, children }: DialogProps): VNode {
   const root = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => {
@@ -16,12 +19,25 @@ export function Dialog({ title, onClose, children }: DialogProps): VNode {
     dialog?.showModal();
     return () => dialog?.close();
   }, []);
-  // The browser queues the event, so it can arrive when the next dialog is open.
-  const closeIfShown = (): void => {
-    if (root.current?.isConnected) onClose();
+  const isPending = (): boolean => Boolean(root.current?.querySelector("form[data-pending=true]"));
+  const onCancel = (event: Event): void => {
+    if (isPending()) event.preventDefault();
+  };
+  const onClosed = (): void => {
+    // The browser queues the event, so it can arrive when the next dialog is open.
+    if (!root.current?.isConnected) return;
+    // A page can prevent only the first of two presses of Escape.
+    if (isPending()) root.current.showModal();
+    else onClose();
   };
   return (
-    <dialog class="ops-dialog" aria-labelledby="ops-dialog-heading" ref={root} onClose={closeIfShown}>
+    <dialog
+      class="ops-dialog"
+      aria-labelledby="ops-dialog-heading"
+      ref={root}
+      onCancel={onCancel}
+      onClose={onClosed}
+    >
       <h2 id="ops-dialog-heading">{title}</h2>
       {children}
     </dialog>

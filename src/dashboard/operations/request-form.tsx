@@ -18,6 +18,8 @@ interface RequestFormProps
   /** Shown if the request may or may not have taken effect. */
   readonly ifUnknown: string;
   readonly isDisabled?: boolean;
+  /** Shown below the error message. */
+  readonly remedy?: ComponentChildren;
   readonly children: ComponentChildren;
 }
 
@@ -25,6 +27,7 @@ export function RequestForm(props: RequestFormProps): VNode {
   const { send, action, tone, ifUnknown, isDisabled, onSettled, onClose, children } = props;
   const [isBusy, setBusy] = useState(false);
   const [problem, setProblem] = useState<string | undefined>(undefined);
+  const [mayHaveApplied, setMayHaveApplied] = useState(false);
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
     if (isBusy || isDisabled) return;
@@ -33,26 +36,31 @@ export function RequestForm(props: RequestFormProps): VNode {
     const form = event.currentTarget as HTMLFormElement;
     try {
       await send(new FormData(form));
-      // The user may have opened another dialog meanwhile.
+      // The user may have left the view with the browser's Back button, and opened another dialog.
       if (form.isConnected) onClose();
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error);
       setProblem(error instanceof OutcomeUnknown ? ifUnknown : visible(message));
+      if (error instanceof OutcomeUnknown) setMayHaveApplied(true);
       setBusy(false);
     }
     onSettled?.();
   };
   return (
-    <form onSubmit={submit}>
+    <form onSubmit={submit} data-pending={isBusy}>
       {children}
       {problem !== undefined && (
         <p class="ops-problem" role="alert">
           {problem}
         </p>
       )}
+      {props.remedy}
       <div class="ops-buttons">
-        <button class="button" type="button" onClick={onClose}>
-          Cancel
+        <p class="faint small" aria-live="polite">
+          {isBusy && "Waiting for the cluster. The request cannot be cancelled."}
+        </p>
+        <button class="button" type="button" aria-disabled={isBusy} onClick={() => isBusy || onClose()}>
+          {mayHaveApplied ? "Close" : "Cancel"}
         </button>
         <button
           class={`button ${tone}`}

@@ -8,6 +8,7 @@ import { useServices } from "../app/services.ts";
 import { usePoll } from "../app/use-poll.ts";
 import { formatInteger, formatTimestamp } from "../format.ts";
 import { CreateToken, TokenSecret } from "./create-token.tsx";
+import { useNewTokens } from "./new-tokens.ts";
 import { PollStatus } from "./poll-status.tsx";
 import { RevokeToken } from "./revoke-token.tsx";
 
@@ -23,18 +24,18 @@ export function TokensCard({ onChanged }: { readonly onChanged: () => void }): V
     startsWhileHidden: true,
   });
   const [isCreating, setCreating] = useState(false);
-  const [created, setCreated] = useState<readonly NewToken[]>([]);
+  const created = useNewTokens();
   const [revoking, setRevoking] = useState<string | undefined>(undefined);
   const [revoked, setRevoked] = useState<string | undefined>(undefined);
   const createButton = useRef<HTMLButtonElement>(null);
   const { data: value, atMs, reload } = polled;
   const hideSecret = (name: string): void => {
-    setCreated((before) => before.filter((token) => token.name !== name));
+    created.dismiss(name);
     // The focused button is about to disappear. A timer lets an open dialog close first.
     setTimeout(() => createButton.current?.focus());
   };
   const onCreated = (token: NewToken): void => {
-    setCreated((before) => [...before, token]);
+    created.add(token);
     setRevoked(undefined);
   };
   const onRevoked = (name: string): void => {
@@ -55,7 +56,7 @@ export function TokensCard({ onChanged }: { readonly onChanged: () => void }): V
   );
   return (
     <Card name="tokens" title="API tokens" actions={actions}>
-      {created.map((token) => (
+      {created.tokens.map((token) => (
         <TokenSecret key={token.token} token={token} onDone={() => hideSecret(token.name)} />
       ))}
       <PollStatus polled={polled} />

@@ -3,25 +3,29 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { greater, lesser, visible } from "../../base/index.ts";
-import { type Grant, Refused, type SubjectLimit } from "../../client/index.ts";
+import { type Grant, Refused, type Subject, type SubjectLimit } from "../../client/index.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { useServices } from "../app/services.ts";
 import { ReasonField, readReason } from "../changes/reason-field.tsx";
 import { Figures } from "../counters/figures.tsx";
 import { useRead } from "../counters/use-read.ts";
-import { EXPIRY_HINT, formatInteger, formatSubject, normalizeExpiry, parseInteger } from "../format.ts";
+import { EXPIRY_HINT, parseOptionalExpiry } from "../expiry.ts";
+import { formatInteger, formatSubject, parseInteger } from "../format.ts";
 import { parseAmount } from "../limits/override-form.ts";
+import { sumOverage } from "../limits/read-usage.ts";
 import { POLL_MS, useLimits } from "../limits/use-limits.ts";
 import { loadFromTab, saveInTab } from "../live/tab-storage.ts";
 import { randomKey } from "../live/writer.ts";
 import { Dialog } from "../operations/dialog.tsx";
 import { Field, readField, Select } from "../operations/field.tsx";
-import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
+import type { RequestCallbacks } from "../operations/request-form.tsx";
+import { hasCurrentData } from "./stored.ts";
+import { SubjectForm } from "./subject-form.tsx";
 
 const IF_UNKNOWN = "The cluster did not confirm the change. It is safe to send this form again.";
 
 interface GrantProps extends RequestCallbacks {
-  readonly subject: string;
+  readonly of: Subject;
   readonly quotas: readonly SubjectLimit[];
   readonly onDone: (outcome: string) => void;
 }
@@ -29,7 +33,22 @@ interface GrantProps extends RequestCallbacks {
 /** The fields of the form. */
 type Draft = Readonly<Record<"policy" | "amount" | "expires" | "grant", string>>;
 
-export function GrantDialog({ subject, quotas, onDone, ...callbacks }: GrantProps): VNode {
+/** The signs that a quota is the one that needs credit, from the strongest to the weakest. */
+const SIGNS: readonly ((quota: SubjectLimit) => boolean)[] = [
+  (quota) => sumOverage(quota) > 0n || (quota.used > 0n && quota.remaining === 0n),
+  ({ used, held, grants }) => Boolean(used || held) || grants.length > 0,
+  ({ source, limit }) => source !== "policy" && limit > 0n,
+  () => true,
+];
+
+/** Returns "" if several quotas are equally likely, because credit in the wrong one does not help the customer. */
+function suggestPolicy(quotas: readonly SubjectLimit[]): string {
+  const [first, second] = SIGNS.map((sign) => quotas.filter(sign)).find(({ length }) => length > 0) ?? [];
+  return first !== undefined && second === undefined ? first.policy : "";
+}
+
+export function GrantDialog({ of, quotas, onDone, ...callbacks }: GrantProps): VNode {
+  const { subject } = of;
   const { writer } = useServices();
   // An unconfirmed grant survives a reload, so that the next attempt has the same ID.
   const name = `grant ${subject}`;
@@ -39,12 +58,13 @@ export function GrantDialog({ subject, quotas, onDone, ...callbacks }: GrantProp
   const [draft, setDraft] = useState(
     () =>
       unconfirmed ?? {
-        policy: quotas[0]?.policy ?? "",
+        policy: suggestPolicy(quotas),
         amount: "",
         expires: "",
         grant: `dashboard-${randomKey().slice(0, 12)}`,
       },
   );
+  const quota = quotas.find(({ policy }) => policy === draft.policy);
   const field = (key: keyof Draft) => ({
     name: key,
     value: draft[key],
@@ -53,9 +73,10 @@ export function GrantDialog({ subject, quotas, onDone, ...callbacks }: GrantProp
   });
   const send = async (fields: FormData): Promise<void> => {
     const text = (key: keyof Draft): string => readField(fields, key);
+    if (quota === undefined) throw new Error("Choose a policy.");
     const settings = {
       amount: parseAmount("amount", text("amount")),
-      expires: normalizeExpiry(text("expires")) || undefined,
+      expires: parseOptionalExpiry(text("expires")),
     };
     const earlier = loadFromTab(name);
     saveInTab(name, JSON.stringify(draft));
@@ -70,9 +91,11 @@ export function GrantDialog({ subject, quotas, onDone, ...callbacks }: GrantProp
       throw error;
     }
   };
+  const form = { subject, showsData: hasCurrentData(of), send, ...callbacks };
+  const options = quotas.map(({ policy }) => [policy, policy] as const);
   return (
     <Dialog title={`Grant credit to ${formatSubject(subject)}`} onClose={callbacks.onClose}>
-      <RequestForm send={send} action="Grant" tone="primary" ifUnknown={IF_UNKNOWN} {...callbacks}>
+      <SubjectForm action="Grant" tone="primary" ifUnknown={IF_UNKNOWN} {...form}>
         <p>Credit pays for usage beyond the limit, starting with the running period's overage.</p>
         {unconfirmed && (
           <p class="change-caution">This grant was not confirmed. Sending it again grants only once.</p>
@@ -81,10 +104,10 @@ export function GrantDialog({ subject, quotas, onDone, ...callbacks }: GrantProp
           label="Policy"
           {...field("policy")}
           initial={draft.policy}
-          options={quotas.map(({ policy }) => [policy, policy])}
+          options={quota ? options : [[draft.policy, "Choose a policy"], ...options]}
         />
         <Field label="Amount" required {...field("amount")} />
-        <Preview quota={quotas.find(({ policy }) => policy === draft.policy)} draft={draft} />
+        {quota && <Preview quota={quota} draft={draft} />}
         <Field label="Expires" placeholder="never" hint={EXPIRY_HINT} {...field("expires")} />
         <Field
           label="ID"
@@ -93,19 +116,13 @@ export function GrantDialog({ subject, quotas, onDone, ...callbacks }: GrantProp
           {...field("grant")}
         />
         <ReasonField />
-      </RequestForm>
+      </SubjectForm>
     </Dialog>
   );
 }
 
-function Preview({
-  quota,
-  draft,
-}: {
-  readonly quota: SubjectLimit | undefined;
-  readonly draft: Draft;
-}): VNode {
-  const { policy = "", subject = "", grants = [], overage = 0n, earlierOverage = 0n } = quota ?? {};
+function Preview({ quota, draft }: { readonly quota: SubjectLimit; readonly draft: Draft }): VNode {
+  const { policy, subject, grants } = quota;
   // The limit lacks spent and voided grants. This list has them, but lacks grants made since the dialog opened.
   const [{ data: earlier = [] }] = useLimits(
     `grants ${policy} ${subject}`,
@@ -115,7 +132,7 @@ function Preview({
   const credit = grants.reduce((sum, { remaining }) => sum + remaining, 0n);
   const known = [...grants, ...earlier].find(({ id }) => id === draft.grant.trim());
   const amount = known ? 0n : greater(0n, parseInteger(draft.amount.trim()) ?? 0n);
-  const paid = lesser(amount, overage + earlierOverage);
+  const paid = lesser(amount, sumOverage(quota));
   const after = credit + amount - paid;
   return (
     <>
@@ -156,13 +173,13 @@ export function VoidDialog({ limit: { policy, subject }, grant, onDone, ...callb
   };
   const shown = rebill ? preview.data : undefined;
   const { used } = shown ?? grant;
-  const form = { send, isDisabled: rebill && shown === undefined, ...callbacks };
+  const form = { subject, showsData: true, send, isDisabled: rebill && shown === undefined, ...callbacks };
   const title = isLive
     ? `Void the grant ${visible(grant.id)}?`
     : `Bill the usage of ${visible(grant.id)} again?`;
   return (
     <Dialog title={title} onClose={callbacks.onClose}>
-      <RequestForm action={isLive ? "Void" : "Bill again"} tone="danger" ifUnknown={IF_UNKNOWN} {...form}>
+      <SubjectForm action={isLive ? "Void" : "Bill again"} tone="danger" ifUnknown={IF_UNKNOWN} {...form}>
         <Figures figures={{ Granted: grant.amount, "Stays spent": used, Forfeited: grant.amount - used }} />
         <label class="change-force">
           <input type="checkbox" checked={rebill} disabled={!isLive} onChange={() => setRebill(!rebill)} />
@@ -178,7 +195,7 @@ export function VoidDialog({ limit: { policy, subject }, grant, onDone, ...callb
           {rebill ? "The limit and other grants pay first." : "The usage stays paid."} This cannot be undone.
         </p>
         <ReasonField />
-      </RequestForm>
+      </SubjectForm>
     </Dialog>
   );
 }

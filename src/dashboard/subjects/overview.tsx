@@ -12,6 +12,7 @@ import { Usage } from "../limits/usage.tsx";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 import { GrantDialog } from "./grant-dialogs.tsx";
 import { PlanDialog } from "./plan-dialog.tsx";
+import { hasCurrentData, isFound } from "./stored.ts";
 
 interface OverviewProps extends Read<Subject> {
   readonly name: string;
@@ -50,7 +51,7 @@ export function Overview({ name, data, error, outcome, onDone, onSettled }: Over
           {anchor && <span>periods from {anchor}</span>}
           {zone && <span>{zone}</span>}
         </p>
-        {data && limits?.length !== 0 && isBlank(data) && <NothingStored name={name} />}
+        {data && limits?.length !== 0 && !hasCurrentData(data) && <NothingStored name={name} />}
       </div>
       <div class="one-actions">
         <div>
@@ -67,26 +68,14 @@ export function Overview({ name, data, error, outcome, onDone, onSettled }: Over
         ))}
       </div>
       {data && dialog === "plan" && <PlanDialog of={data} {...callbacks} />}
-      {data && dialog === "grant" && <GrantDialog subject={name} quotas={quotas} {...callbacks} />}
+      {data && dialog === "grant" && <GrantDialog of={data} quotas={quotas} {...callbacks} />}
     </section>
   );
 }
 
-function isBlank({ plan, next, anchor, zone, limits }: Subject): boolean {
-  const hasData = ({ used, held, override, grants, blockedUntil }: SubjectLimit): unknown =>
-    used || held || override || grants.length > 0 || blockedUntil;
-  return !(plan || next || anchor || zone || limits.some(hasData));
-}
-
-/** A subject without usage now can still have past periods or spent grants, which the search finds. */
 function NothingStored({ name }: { readonly name: string }): VNode | null {
-  const [{ data }] = useLimits(
-    name,
-    (client, options) => client.subjects.search(name, options),
-    SLOW_POLL_MS,
-  );
-  if (data === undefined || data.subjects.some(({ subject, shortened }) => subject === name || shortened))
-    return null;
+  const [{ data }] = useLimits(name, (client, options) => isFound(client, name, options), SLOW_POLL_MS);
+  if (data !== false) return null;
   return (
     <p class="change-caution">
       Nothing that you may see is stored for this subject. It is new or erased, or its name is mistyped.

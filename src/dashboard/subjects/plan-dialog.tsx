@@ -1,7 +1,9 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Subject, SubjectLimit } from "../../client/index.ts";
+import type { Subject } from "../../client/index.ts";
 import { ReadStatus } from "../app/read-status.tsx";
+import { limitsAddress } from "../app/route.ts";
+import { Link } from "../app/router.tsx";
 import { useServices } from "../app/services.ts";
 import { ReasonField, readReason } from "../changes/reason-field.tsx";
 import { formatInteger, formatSubject } from "../format.ts";
@@ -9,7 +11,10 @@ import { useLimits } from "../limits/use-limits.ts";
 import { WriteOff } from "../limits/write-off.tsx";
 import { Dialog } from "../operations/dialog.tsx";
 import { Select } from "../operations/field.tsx";
-import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
+import type { RequestCallbacks } from "../operations/request-form.tsx";
+import { describeOverride, describeRefusal, type PlanChange, resolveLimit } from "./plan-effects.ts";
+import { hasCurrentData } from "./stored.ts";
+import { SubjectForm } from "./subject-form.tsx";
 
 interface DialogProps extends RequestCallbacks {
   readonly of: Subject;
@@ -27,11 +32,12 @@ export function PlanDialog({ of, onDone, ...callbacks }: DialogProps): VNode {
   const { writer } = useServices();
   const [plans] = useLimits("plans", (client, options) => client.plans.list(options), null);
   const [policies] = useLimits("policies", (client, options) => client.policies.list(options), null);
-  const findMax = ({ policy, override, limit }: SubjectLimit): bigint | undefined => {
-    if (chosen === plan) return limit;
-    const planned = plans.data?.find(({ name }) => name === chosen)?.limits[policy];
-    return override?.max ?? planned?.max ?? policies.data?.find(({ name }) => name === policy)?.max;
-  };
+  const planned = plans.data?.find(({ name }) => name === chosen)?.limits;
+  const changes = of.limits.map((usage) => ({
+    usage,
+    rule: policies.data?.find(({ name }) => name === usage.policy),
+    planned: planned?.[usage.policy],
+  }));
   const send = async (fields: FormData): Promise<void> => {
     const { changed, warnings = [] } = await writer
       .client()
@@ -49,7 +55,14 @@ export function PlanDialog({ of, onDone, ...callbacks }: DialogProps): VNode {
   };
   return (
     <Dialog title={`Change the plan of ${formatSubject(subject)}`} onClose={callbacks.onClose}>
-      <RequestForm send={send} action="Change" {...FORM} {...callbacks}>
+      <SubjectForm
+        subject={subject}
+        showsData={hasCurrentData(of)}
+        send={send}
+        action="Change"
+        {...FORM}
+        {...callbacks}
+      >
         <p>The plan applies at once. The subject keeps its usage, grants and overrides.</p>
         {next && <p class="change-caution">This cancels the scheduled change to {next.plan ?? "no plan"}.</p>}
         <Select
@@ -59,12 +72,40 @@ export function PlanDialog({ of, onDone, ...callbacks }: DialogProps): VNode {
           onInput={({ currentTarget }) => choose(currentTarget.value)}
           options={[...names].map((name) => [name, describe(name)])}
         />
-        {of.limits.map((usage) => (
-          <WriteOff key={usage.policy} policy={usage.policy} usage={usage} max={findMax(usage)} />
+        {changes.map((change) => (
+          <WriteOff
+            key={change.usage.policy}
+            policy={change.usage.policy}
+            usage={change.usage}
+            max={chosen === plan ? change.usage.limit : resolveLimit(change).max}
+          />
         ))}
+        {chosen !== plan &&
+          (policies.data ?? policies.error) &&
+          changes.map((change) => <Effects key={change.usage.policy} {...change} />)}
         <ReadStatus {...plans} />
         <ReasonField />
-      </RequestForm>
+      </SubjectForm>
     </Dialog>
+  );
+}
+
+function Effects(change: PlanChange): VNode {
+  const { policy, subject } = change.usage;
+  const refusal = describeRefusal(change);
+  const override = describeOverride(change);
+  return (
+    <>
+      {refusal && (
+        <p class="change-caution" role="status">
+          {refusal}
+        </p>
+      )}
+      {override && (
+        <p class="change-caution" role="status">
+          {override} You can remove it under <Link href={limitsAddress(policy, subject)}>Limits</Link>.
+        </p>
+      )}
+    </>
   );
 }

@@ -12,7 +12,8 @@ import { useRead } from "../counters/use-read.ts";
 import { formatInteger } from "../format.ts";
 import { POLL_MS } from "../limits/use-limits.ts";
 import { Dialog } from "../operations/dialog.tsx";
-import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
+import type { RequestCallbacks } from "../operations/request-form.tsx";
+import { SubjectForm } from "./subject-form.tsx";
 
 const IF_UNKNOWN = "The cluster did not confirm the change. It is safe to send this form again.";
 
@@ -43,10 +44,10 @@ export function RebillDialog({ limit: { policy, subject }, row, onDone, ...callb
         : `Nothing was changed. ${leftOut?.detail ?? `The period has ${parts}.`}`,
     );
   };
-  const form = { send, isDisabled: preview.data?.changed !== true, ...callbacks };
+  const form = { subject, showsData: true, send, isDisabled: preview.data?.changed !== true, ...callbacks };
   return (
     <Dialog title={`Rebill ${visible(row.key)}?`} onClose={callbacks.onClose}>
-      <RequestForm action="Rebill" tone="danger" ifUnknown={IF_UNKNOWN} {...form}>
+      <SubjectForm action="Rebill" tone="danger" ifUnknown={IF_UNKNOWN} {...form}>
         <p>This divides the period's usage as if the present limit had always applied.</p>
         <label class="change-force">
           <input type="checkbox" checked={force} onChange={() => setForce(!force)} />
@@ -56,7 +57,7 @@ export function RebillDialog({ limit: { policy, subject }, row, onDone, ...callb
         <ReadStatus {...preview} />
         {preview.data && <Preview result={preview.data} />}
         <ReasonField />
-      </RequestForm>
+      </SubjectForm>
     </Dialog>
   );
 }
