@@ -188,8 +188,12 @@ function preflightProblems({ status, headers, body }: GivenAnswer): readonly str
   return body === undefined ? NONE : schemaProblems(body, ["components", "schemas", "Problem"]);
 }
 
-/** Checks an answer to a request that matches no route. It must be a complete refusal. */
+/**
+ * Checks an answer to a request that matches no route. It must be a complete refusal, or the redirect of a manual's or
+ * dashboard's page with a trailing slash.
+ */
 function outsideProblems(answer: GivenAnswer): readonly string[] {
+  if (answer.status === 302 && /^\/(?!v1\/)[^?]+\/(?:\?|$)/.test(answer.target)) return NONE;
   if (![400, 403, 404, 405, 408, 413, 417, 429, 431].includes(answer.status))
     return ["no route is described"];
   if (answer.body === undefined) return NONE;
