@@ -117,7 +117,12 @@ it("rejects a compressed response that expands to gigabytes with a RangeError", 
 
 it("fails a call in a multi-call request as a lost response, with a RangeError, if a line of the response decompresses to gigabytes", async () => {
   const node = await fakeNode(encoded("gzip, gzip", compressTwice(8_192)));
-  const options = { transport: globalTransport(), timeoutMs: 60_000, signal: undefined };
+  const options = {
+    path: "/v1/calls",
+    transport: globalTransport(),
+    timeoutMs: 60_000,
+    signal: undefined,
+  } as const;
   const result = new Promise((resolve) => {
     void sendShared(node.url, [new SharedAttempt(REQUEST, options, undefined, resolve)], options, () => {});
   });

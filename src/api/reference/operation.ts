@@ -65,7 +65,7 @@ function listErrors(route: RouteDeclaration): readonly ErrorCode[] {
   if (route.forwardAuth) return route.errors ?? [];
   const { method, permission, param, query, headers, body } = route;
   // The calls of a shared request report the errors of their writes in its body.
-  const writes = method !== "GET" && permission !== "calls";
+  const writes = method !== "GET" && route.shed !== "eachCall";
   const groups: readonly (readonly ErrorCode[] | undefined)[] = [
     query === undefined ? ["INVALID_QUERY"] : query.errors,
     route.unlimited ? ["INTERNAL"] : ["TOO_MANY_REQUESTS", "INTERNAL"],

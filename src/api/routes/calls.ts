@@ -1,27 +1,25 @@
-import { z } from "zod";
 import { CALLS_MAX } from "../../base/index.ts";
 import { check, customBody } from "../request/body.ts";
 import { parseJson } from "../request/json.ts";
 import { NOT_IDEMPOTENT } from "../request/parameters.ts";
-import { sharedCall, splitUsualCalls } from "../request/shared-call.ts";
+import { callList, sharedCall, splitUsualCalls, uncheckedList } from "../request/shared-call.ts";
 import { perNode, route } from "../route.ts";
-import { CallList, toSharedRoute } from "../steps/call-list.ts";
+import { CallList, type SharedRoutes, toSharedRoute } from "../steps/call-list.ts";
 import { recordUsage } from "./billing/record-usage.ts";
 import { jsonContent, POSITION, ROW } from "./content.ts";
 import { confirmHold, releaseHold, resizeHold } from "./counters/hold-changes.ts";
 import { incrementCounter } from "./counters/increment.ts";
 import { checkLimit } from "./limiter/limit.ts";
 
-const callList = <Item extends z.ZodType>(item: Item) =>
-  z.strictObject({ calls: z.array(item).max(CALLS_MAX) });
-
-/** Each call is checked later, so that an invalid call fails alone. */
-const uncheckedList = callList(z.unknown());
-
-const sharedRoutes = perNode((node) =>
-  [checkLimit, recordUsage, incrementCounter, confirmHold, releaseHold, resizeHold].map((declaration) =>
-    toSharedRoute(declaration, node),
-  ),
+const sharedRoutes = perNode(
+  (node): SharedRoutes => ({
+    routes: [checkLimit, recordUsage, incrementCounter, confirmHold, releaseHold, resizeHold].map(
+      (declaration) => toSharedRoute(declaration, node),
+    ),
+    schema: sharedCall,
+    notFound:
+      "path must be /v1/limit, /v1/usage, or /v1/counters/KEY/increment, /confirm, /release or /resize",
+  }),
 );
 
 const EXAMPLE = {

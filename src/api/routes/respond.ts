@@ -1,9 +1,10 @@
 import type { Call } from "../http/call.ts";
+import { textResponse } from "../http/text-response.ts";
 import { SCHEME } from "../steps/forward.ts";
 
 export function uncached(call: Call, body: string, type = "application/json", status = 200): Response {
   const headers = { "Content-Type": type, "Cache-Control": "no-store", "X-Request-Id": call.requestId() };
-  return new Response(body, { status, headers });
+  return textResponse(body, headers, status);
 }
 
 const HOST = /^[A-Za-z0-9.:[\]-]{1,255}$/;

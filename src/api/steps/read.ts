@@ -11,6 +11,7 @@ import {
 import { SMALL_REFUSALS, valueType } from "../../state-machine/index.ts";
 import type { Call } from "../http/call.ts";
 import { ProblemError } from "../http/problem.ts";
+import { textResponse } from "../http/text-response.ts";
 import { choice, limitedText, wholeNumber } from "../request/query.ts";
 import { confirmCaller, requirePermissions, toProblemError } from "./access.ts";
 import type { Position } from "./response-bodies.ts";
@@ -167,5 +168,5 @@ export function readHeaders(call: Call, age: StateRead<"get">["age"]): Record<st
 export function readResponse(call: Call, age: StateRead<"get">["age"], body: string, status = 200): Response {
   const headers = readHeaders(call, age);
   headers["Content-Type"] = "application/json";
-  return new Response(body, { status, headers });
+  return textResponse(body, headers, status);
 }

@@ -12,8 +12,11 @@ export interface HttpRequest {
   readonly isSlow?: true;
   /** A node never redirects a shared request. Its response is returned as a stream if the length is unknown. */
   readonly isShared?: true;
-  /** Set if `POST /v1/calls` can carry the request. A proxy may choose the cluster by the path of a `keyed` request. */
-  readonly shareable?: "always" | "keyed";
+  /**
+   * Set if `POST /v1/calls` can carry the request, or `POST /v1/subject-calls` a `subject` request. A proxy may choose the cluster
+   * by the path of a `keyed` or `subject` request.
+   */
+  readonly shareable?: "always" | "keyed" | "subject";
 }
 
 export interface Reply {

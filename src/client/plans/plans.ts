@@ -25,6 +25,7 @@ import type {
   Plan,
   PlanSettings,
   Subject,
+  SubjectOptions,
   SubjectPatch,
   SubjectRefusals,
 } from "./types.ts";
@@ -121,9 +122,14 @@ export class Subjects {
   }
 
   /** Reads a subject's plan, and its limit, usage and grants in each policy that the caller may read. */
-  async get(subject: string, options: CallOptions = {}): Promise<Subject> {
-    OPTIONS.call.check(options);
-    return this.#requests.read({ method: "GET", ...subjectTarget(subject) }, options, decodeSubject);
+  async get(subject: string, options: SubjectOptions = {}): Promise<Subject> {
+    OPTIONS.subject.check(options);
+    const path = subjectTarget(subject).path + (options.limits === false ? "?limits=false" : "");
+    return this.#requests.read(
+      { method: "GET", path, headers: {}, shareable: "subject" },
+      options,
+      decodeSubject,
+    );
   }
 
   /** Finds up to 20 subjects whose names contain the text, in any case. */
@@ -166,7 +172,7 @@ export class Subjects {
       newPeriod,
       asOf: formatTime(asOf, "asOf"),
     });
-    const request = { method: "PATCH", ...subjectTarget(subject), body } as const;
+    const request = { method: "PATCH", ...subjectTarget(subject), body, shareable: "subject" } as const;
     return sendChange(this.#requests, request, options, decodeAssignment);
   }
 

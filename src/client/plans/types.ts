@@ -2,6 +2,7 @@
 
 import type * as wire from "../encoding/wire.ts";
 import type { OverridePatch, OverrideSettings, PolicyChange } from "../limiter/policy-types.ts";
+import type { CallOptions } from "../types.ts";
 
 /** A field that a plan lacks comes from the policy. */
 export type PlanLimit = Pick<OverrideSettings, "max" | "burst" | "enforce" | "maxOverage">;
@@ -44,3 +45,8 @@ export type Subject = wire.Subject;
 export type SubjectLimit = wire.SubjectLimit;
 export type FoundSubjects = wire.FoundSubjects;
 export type SubjectRefusals = wire.SubjectRefusals;
+
+export interface SubjectOptions extends CallOptions {
+  /** With `false`, the result's `limits` is empty, which is faster. Nodes before 3.0.0 refuse that with INVALID_QUERY. */
+  readonly limits?: boolean;
+}

@@ -30,7 +30,8 @@ const NODE_BYTES = 140;
 const ROW_BYTES = 400;
 /** A subject with a longer path starts again at the root. */
 const DEPTH_MAX = 24;
-const CHILDREN_MAX = 4;
+/** Subjects whose anchors are dates have 31 calendars, which all part at the root. */
+const CHILDREN_MAX = 64;
 
 export class SubjectCache<Row> {
   readonly #decode: (slot: Slot, bytes: Uint8Array) => Row;

@@ -6,6 +6,7 @@ import { type NodeService, usagePage } from "../../../node/service/index.ts";
 import type { Assign } from "../../../state-machine/index.ts";
 
 const PERIODS_MAX = 100;
+const ALL_NAMES = { after: undefined, low: "", high: "\u007f" } as const;
 
 /**
  * The change is already committed, so a read that fails only omits its warnings. They name no amount, because the permission to
@@ -17,11 +18,25 @@ export async function warnAboveLimit(
   { subject, policies, asOf }: Assign,
   index: number,
 ): Promise<ResponseBody<"Warning">[]> {
-  const read = await service.read(
-    { kind: "rules", subjects: policies.map((policy) => ({ policy })) },
-    "stale",
-    index,
-  );
+  // A new customer has no counters, which one read for each policy shows. Its usage rows would take five.
+  const scans = policies.map(async (policy) => {
+    const query = {
+      kind: "periodCounters",
+      prefix: `${policy}:${subject}:`,
+      ...ALL_NAMES,
+      limit: 1,
+    } as const;
+    const scan = await service.read(query, "stale", index);
+    const isEmpty =
+      scan.kind === "answer" &&
+      scan.answer.kind === "periodCounters" &&
+      scan.answer.rows.length === 0 &&
+      scan.answer.next === undefined;
+    return isEmpty ? [] : [{ policy }];
+  });
+  const subjects = (await Promise.all(scans)).flat();
+  if (subjects.length === 0) return [];
+  const read = await service.read({ kind: "rules", subjects }, "stale", index);
   if (read.kind === "failed" || read.answer.kind !== "rules") return [];
   const { rules, time, appliedTime } = read.answer;
   const selection = { kind: "containing", time, since: Math.min(asOf ?? time, time) } as const;

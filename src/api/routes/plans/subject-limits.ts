@@ -9,6 +9,7 @@ import {
 } from "../../../state-machine/index.ts";
 import type { Call } from "../../http/call.ts";
 import { ProblemError } from "../../http/problem.ts";
+import { choice, query } from "../../request/query.ts";
 import { describeSettings, SUBJECT_ALONE } from "../../request/rules.ts";
 import { type RouteServices, route } from "../../route.ts";
 import type { Checked } from "../../steps/check-limits.ts";
@@ -126,6 +127,11 @@ export const readSubjectLimits = route({
     "such a policy. The response includes every earlier write, but is not one snapshot.",
   help: false,
   param: SUBJECT_ALONE,
+  query: query({
+    limits: choice(["true", "false"])
+      .optional()
+      .meta({ description: "With `false`, `limits` is empty, which saves the reads of each policy." }),
+  }),
   responses: {
     200: {
       description: "The subject.",
@@ -134,10 +140,13 @@ export const readSubjectLimits = route({
   },
   errors: [...RULE_ERRORS, "POLICY_CHANGED", "CLOCK_SKEW"],
   curl: { target: "/v1/subjects/acme" },
-  async handle({ call, param }, node) {
+  async handle({ call, param, query: given }, node) {
     const subject = escapeSubject(param);
     const read = await readPlans(call, node, { names: [], subject });
-    const { policies } = (await readState(node.service, { kind: "policies" }, LINEARIZABLE)).answer;
+    const policies =
+      given.limits === "false"
+        ? []
+        : (await readState(node.service, { kind: "policies" }, LINEARIZABLE)).answer.policies;
     const limits: SubjectLimit[][] = [];
     for (let at = 0; at < policies.length; at += CONCURRENT_POLICIES_MAX) {
       const some = policies.slice(at, at + CONCURRENT_POLICIES_MAX);
