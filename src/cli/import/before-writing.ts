@@ -18,7 +18,7 @@ export async function reached(values: ClientValues): Promise<RaftallyClient> {
   } catch (error) {
     if (error instanceof Unavailable) throw error;
   }
-  return createClient({ ...values, attemptTimeoutMs: ATTEMPT_MS });
+  return createClient({ ...values, attemptTimeoutMs: ATTEMPT_MS, shareSubjectCalls: true });
 }
 
 export async function agreed(terminal: Terminal, file: string): Promise<boolean> {

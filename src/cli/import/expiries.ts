@@ -114,12 +114,33 @@ function normalizeTime(text: string, order: DateOrder | undefined): string {
     );
 }
 
+type ParsedTime =
+  | { readonly at: number; readonly local?: number }
+  | { readonly why: string; readonly advice: string };
+
+/** Dates without a time repeat in most rows of a file. A full cache is emptied. */
+const DATES_CACHED_MAX = 10_000;
+const parsedDates = new Map<string, ParsedTime>();
+
 /** Parses the time of an event or an anchor. If the text has no zone, `local` is the result as if the zone were UTC. */
 export function parseTime(
   cell: string | undefined,
   zone: string | undefined,
   order: DateOrder | undefined,
-): { readonly at: number; readonly local?: number } | { readonly why: string; readonly advice: string } {
+): ParsedTime {
+  if (cell === undefined || cell.includes(":") || NUMBER.test(cell)) return parseUncached(cell, zone, order);
+  if (parsedDates.size === DATES_CACHED_MAX) parsedDates.clear();
+  const key = `${zone} ${order} ${cell}`;
+  const time = parsedDates.get(key) ?? parseUncached(cell, zone, order);
+  parsedDates.set(key, time);
+  return time;
+}
+
+function parseUncached(
+  cell: string | undefined,
+  zone: string | undefined,
+  order: DateOrder | undefined,
+): ParsedTime {
   const advice = "write times like 2026-01-31T12:00:00Z, or as Unix times";
   if (cell === undefined) return { why: "the time is missing", advice };
   // Microseconds and nanoseconds are cut to milliseconds.

@@ -24,8 +24,9 @@ export interface ImportedEvent extends Item {
   readonly label: string | undefined;
   /** The type and the label. Their columns are found by name, so that `--label-column` changes no derived ID. */
   readonly traits: string;
-  /** The identity that the row would have without an ID. */
-  readonly content: string;
+  /** The time as the file has it, which is `at` unless the time has no zone. */
+  readonly writtenAt: number;
+  readonly scale: bigint;
   /** The valid IDs in the columns of `unusedIds`. */
   readonly otherIds: readonly { readonly column: Column; readonly event: string }[];
 }
@@ -147,20 +148,20 @@ export function parseEvent(
     by = sum;
   }
   const traits = columns.traits.flatMap((column) => readCell(row, [column]) ?? []).join("\n");
-  // The zone and the scale are left out, so that a rerun that changes them can be detected.
-  const unscaled = by % factor === 0n ? by / factor : Number(by) / Number(factor);
-  const content = `${subject}\n${time.local ?? time.at} ${unscaled} ${traits}`;
-  const identity = id === undefined ? content : `${subject}\n${id}`;
-  const hasZone = time.local === undefined;
+  const writtenAt = time.local ?? time.at;
   return {
     line: row.line,
-    identity,
-    content,
+    identity:
+      id === undefined
+        ? formatContent({ subject, writtenAt, by, scale: factor, traits })
+        : `${subject}\n${id}`,
+    writtenAt,
+    scale: factor,
     subject,
     event: id ?? "",
     by,
     at: time.at,
-    hasZone,
+    hasZone: time.local === undefined,
     label,
     traits,
     otherIds: unusedIds.flatMap((column) => {
@@ -170,10 +171,27 @@ export function parseEvent(
   };
 }
 
+type Content = Pick<ImportedEvent, "subject" | "writtenAt" | "by" | "scale" | "traits">;
+
+/** The identity of a row without an ID. The zone and the scale are left out, so that a rerun that changes them can be detected. */
+function formatContent({ subject, writtenAt, by, scale, traits }: Content): string {
+  const unscaled = by % scale === 0n ? by / scale : Number(by) / Number(scale);
+  return `${subject}\n${writtenAt} ${unscaled} ${traits}`;
+}
+
+/** The start of the derived IDs of all rows with this content. */
+export function derivePrefix(content: Content): string {
+  return `import-${hash("sha256", formatContent(content)).slice(0, 24)}-`;
+}
+
+export function isDerivedId(event: string): boolean {
+  return /^import-[0-9a-f]{24}-[0-9]+$/.test(event);
+}
+
 /**
  * Gives an ID to a row that has none. Equal rows are numbered, so each counts once in any order of the file. Clusters store
  * these IDs: if they changed, a rerun would count everything again.
  */
 export function deriveId(item: ImportedEvent, occurrence: number): ImportedEvent {
-  return { ...item, event: `import-${hash("sha256", item.content).slice(0, 24)}-${occurrence}` };
+  return { ...item, event: derivePrefix(item) + occurrence };
 }

@@ -2,6 +2,7 @@
 
 import { SCAN_WAIT_MS } from "../../base/index.ts";
 import {
+  type ClientOptions,
   type Json,
   OutcomeUnknown,
   printExact,
@@ -27,7 +28,8 @@ export function createClient(
     data = DEFAULT_DATA,
     consistency,
     attemptTimeoutMs,
-  }: ClientValues & { readonly attemptTimeoutMs?: number },
+    shareSubjectCalls,
+  }: ClientValues & Pick<ClientOptions, "attemptTimeoutMs" | "shareSubjectCalls">,
   exactlyOnce: "keys" | "sessions" = "keys",
 ): RaftallyClient {
   // A stale read must come from the given nodes, so do not add the other nodes of a local cluster.
@@ -36,7 +38,7 @@ export function createClient(
     urls,
     timeoutMs: timeout,
     exactlyOnce,
-    ...omitUndefined({ token, attemptTimeoutMs }),
+    ...omitUndefined({ token, attemptTimeoutMs, shareSubjectCalls }),
   });
 }
 

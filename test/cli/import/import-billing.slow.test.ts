@@ -300,6 +300,104 @@ describe("raftally import --usage", () => {
     ]);
   });
 
+  describe("with daily totals that have no IDs", () => {
+    const DAILY = "tenant,date,units,model\n";
+    const totals = (...rows: readonly string[]): string =>
+      DAILY + rows.map((row) => `ada,2030-01-${row}`).join("\n");
+    const billed = async (): Promise<number | undefined> => (await counters())[JANUARY];
+
+    it.each(["", "--skip-bad-rows", "--dry-run"])(
+      "writes nothing if a total has grown from 100 to 350, with the options %j",
+      async (flags) => {
+        await usage(totals("04,70,a", "05,100,a"));
+        const { exitCode, error } = await usage(totals("04,70,a", "05,350,a", "06,9,a"), flags);
+        expect(error).toMatch(/Line 3: .* 100 .*"ada".*2030-01-05.* 350 .*--id-column none/s);
+        expect([exitCode, await billed()]).toEqual([1, 170]);
+      },
+    );
+
+    it.each([
+      ["has fallen", ["05,100,a"], ["05,60,a"]],
+      ["has fallen to 0", ["05,100,a"], ["05,0,a"]],
+      ["is one of two equal rows", ["05,100,a", "05,100,a"], ["05,100,a", "05,350,a"]],
+      ["is only partly refunded", ["05,100,a"], ["05,350,a", "05,-20,a"]],
+      ["had a refund that the file repeats", ["05,100,a", "05,-100,a"], ["05,350,a", "05,-100,a"]],
+      ["is a refund", ["04,100,a", "05,-10,a"], ["05,-30,a"]],
+    ])("stops at a changed total that %s", async (_, first, second) => {
+      await usage(totals(...first));
+      const before = await billed();
+      expect([(await usage(totals(...second))).exitCode, await billed()]).toEqual([1, before]);
+    });
+
+    it.each([
+      ["has the next day", ["06,350,a"], 450],
+      ["has another label", ["05,350,b"], 450],
+      ["repeats the row, and adds one, as after an interruption", ["05,250,a", "05,100,a"], 350],
+      ["only refunds a part", ["05,-20,a"], 80],
+      ["refunds the old total", ["05,350,a", "05,-100,a"], 350],
+    ])("imports a file that %s, and accepts its rerun", async (_, second, expected) => {
+      await usage(totals("05,100,a"));
+      for (let round = 0; round < 2; round++)
+        expect([(await usage(totals(...second))).exitCode, await billed()]).toEqual([0, expected]);
+    });
+
+    it("accepts a second correction, and a total whose old value was refunded through the API", async () => {
+      await usage(totals("05,100,a"));
+      await usage(totals("05,350,a", "05,-100,a"));
+      expect([(await usage(totals("05,400,a", "05,-350,a"))).exitCode, await billed()]).toEqual([0, 400]);
+      await client.usage.record({
+        policy: "llm",
+        subject: "ada",
+        event: "r",
+        by: -400,
+        at: "2030-01-05T00:00:00Z",
+        label: "a",
+      });
+      expect([(await usage(totals("05,500,a"))).exitCode, await billed()]).toEqual([0, 500]);
+    });
+
+    it("adds a second file for the same day with --id-column none, and then accepts a rerun of either file", async () => {
+      await usage(totals("05,100,a"));
+      expect((await usage(totals("05,350,a"), "--id-column none")).exitCode).toBe(0);
+      for (const row of ["05,100,a", "05,350,a"])
+        expect([(await usage(totals(row))).exitCode, await billed()]).toEqual([0, 450]);
+    });
+
+    it("ignores events that no import has recorded", async () => {
+      await client.usage.record({
+        policy: "llm",
+        subject: "ada",
+        event: "e",
+        by: 100,
+        at: "2030-01-05T00:00:00Z",
+        label: "a",
+      });
+      expect([(await usage(totals("05,350,a"))).exitCode, await billed()]).toEqual([0, 450]);
+    });
+
+    it("compares only rows of the same type", async () => {
+      const typed = (output: number): string =>
+        `tenant,date,units,type\nada,2030-01-05,100,input\nada,2030-01-05,${output},output`;
+      for (const type of ["input", "output"]) await usage(typed(30), `--where type=${type}`);
+      expect([(await usage(typed(40), "--where type=output")).exitCode, await billed()]).toEqual([1, 130]);
+    });
+
+    it("finds the old total in any of the file's periods, behind many later events and after a reset", async () => {
+      const months = (units: number): string =>
+        `${PLAIN}ada,2029-11-05,1\nada,2030-01-05,${units}\nada,2029-12-05,1`;
+      await usage(months(100));
+      const later = Array.from({ length: 50 }, (_, at) => ({
+        policy: "llm",
+        subject: "ada",
+        event: `e${at}`,
+        at: "2030-01-06T00:00:00Z",
+      }));
+      await client.usage.record(later);
+      await client.policies.reset("llm", "ada");
+      expect([(await usage(months(350))).exitCode, await billed()]).toEqual([1, 150]);
+    });
+  });
+
   describe("with a column that may hold event IDs", () => {
     const part = (column: string, ...ids: readonly string[]): string =>
       `${column},${PLAIN}${ids.map((id) => `${id},ada,2030-01-05,6\n`).join("")}`;

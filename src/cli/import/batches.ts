@@ -1,0 +1,49 @@
+/** Orders the items of a file, and divides them into requests. */
+
+/** Keeps a request below the size limit, and the limit checks behind it from waiting long. */
+const BATCH_CHARACTERS_MAX = 65_536;
+/** About this many items are kept in memory to be grouped. */
+const GROUPED_ITEMS_MAX = 250_000;
+
+type Chunks<Item> = AsyncIterable<readonly Item[]>;
+
+/** Returns the items of each key in their order. The groups are in the order of their first items. */
+export function groupBy<Item>(items: Iterable<Item>, toKey: (item: Item) => string): Map<string, Item[]> {
+  const groups = new Map<string, Item[]>();
+  for (const item of items) {
+    const key = toKey(item);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [item]);
+    else group.push(item);
+  }
+  return groups;
+}
+
+/** Moves the items of each key together, within long stretches of the file. */
+export async function* inGroups<Item>(chunks: Chunks<Item>, toKey: (item: Item) => string): Chunks<Item> {
+  let stretch: Item[] = [];
+  for await (const chunk of chunks) {
+    for (const item of chunk) stretch.push(item);
+    if (stretch.length < GROUPED_ITEMS_MAX) continue;
+    yield [...groupBy(stretch, toKey).values()].flat();
+    stretch = [];
+  }
+  yield [...groupBy(stretch, toKey).values()].flat();
+}
+
+export async function* toBatches<Item extends { readonly identity: string }>(
+  chunks: Chunks<Item>,
+  itemsMax: number,
+): AsyncGenerator<readonly Item[], void, void> {
+  let batch: Item[] = [];
+  let characters = 0;
+  for await (const chunk of chunks)
+    for (const item of chunk) {
+      characters += item.identity.length;
+      if (batch.push(item) < itemsMax && characters < BATCH_CHARACTERS_MAX) continue;
+      yield batch;
+      batch = [];
+      characters = 0;
+    }
+  if (batch.length > 0) yield batch;
+}

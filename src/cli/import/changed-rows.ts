@@ -1,0 +1,159 @@
+/**
+ * Finds the rows without IDs that have changed since an earlier import, as a daily total does while its day runs. Such a row gets
+ * another derived ID, so both of its values would be billed.
+ *
+ * Rows are compared within a *slot*: one subject, time and label. A new row is a change if the slot has an imported row with the
+ * same sign that the file lacks, unless refunds cancel all that the file lacks there.
+ */
+
+import { DAY_MS, PAGE_MAX } from "../../base/index.ts";
+import { type RaftallyClient, type RecordedEvent, Refused } from "../../client/index.ts";
+import { groupBy } from "./batches.ts";
+import { Concurrency } from "./concurrency.ts";
+import { derivePrefix, type ImportedEvent, isDerivedId } from "./usage-events.ts";
+import { findOpenPeriods, type OpenPeriod } from "./usage-periods.ts";
+
+/** Covers a month of daily totals. */
+const FIRST_PAGE_EVENTS = 32;
+
+interface StoredRow {
+  readonly event: string;
+  readonly by: bigint;
+}
+
+interface ChangedRow {
+  readonly row: ImportedEvent;
+  /** The sum of the slot's stored rows that the file lacks. */
+  readonly stored: bigint;
+}
+
+export interface UsageFile {
+  readonly policy: string;
+  /** The time of each subject's earliest row. */
+  readonly earliest: ReadonlyMap<string, number>;
+  /** The earliest and the latest time of all rows. */
+  readonly first: number;
+  readonly last: number;
+  readonly hasTypes: boolean;
+}
+
+const toSlot = (subject: string, at: number, label = ""): string => `${subject}\n${at}\n${label}`;
+const isRefund = ({ by }: StoredRow): boolean => by < 0n;
+const sum = (rows: readonly StoredRow[]): bigint => rows.reduce((total, { by }) => total + by, 0n);
+
+export class ChangedRows {
+  readonly #client: RaftallyClient;
+  readonly #file: UsageFile;
+  readonly #concurrency = new Concurrency();
+  /** The period of each subject's latest row. */
+  readonly #periods = new Map<string, OpenPeriod>();
+  readonly #readKeys = new Set<string>();
+  /** The imported rows and the refunds that the cluster has, and the file has not shown yet, by subject and ID. */
+  readonly #missing = new Map<string, StoredRow & { readonly slot: string }>();
+  /** The slots that have such rows, each with the file's rows that the cluster lacks. */
+  readonly #slots = new Map<string, ImportedEvent[] | undefined>();
+
+  constructor(client: RaftallyClient, file: UsageFile) {
+    this.#client = client;
+    this.#file = file;
+  }
+
+  /** Returns one row for each changed total. @param batches - the file's rows, with their derived IDs. */
+  async find(batches: AsyncIterable<readonly ImportedEvent[]>): Promise<ChangedRow[]> {
+    if (await this.#hasNoUsage()) return [];
+    for await (const batch of batches) {
+      await this.#readPeriods(batch);
+      for (const row of batch) {
+        const slot = toSlot(row.subject, row.at, row.label);
+        if (this.#missing.delete(`${row.subject}\n${row.event}`) || !this.#slots.has(slot)) continue;
+        const added = this.#slots.get(slot) ?? [];
+        added.push(row);
+        this.#slots.set(slot, added);
+      }
+    }
+    return [...groupBy(this.#missing.values(), ({ slot }) => slot)]
+      .flatMap(([slot, missing]) => this.#compare(this.#slots.get(slot) ?? [], missing))
+      .sort((a, b) => a.row.line - b.row.line);
+  }
+
+  #compare(added: readonly ImportedEvent[], missing: readonly StoredRow[]): ChangedRow[] {
+    return [...groupBy(added, ({ traits }) => traits).values()].flatMap((rows) => {
+      const [sample] = rows;
+      const imported = missing.filter(
+        (one) =>
+          sample !== undefined && one.by !== 0n && isDerivedId(one.event) && this.#hasSameType(sample, one),
+      );
+      const signs = new Set(imported.map(isRefund));
+      const row = rows.find((one) => signs.has(isRefund(one)));
+      const stored = sum(imported) + sum(missing.filter(({ event }) => !isDerivedId(event)));
+      return row === undefined || stored + sum(rows.filter(isRefund)) === 0n ? [] : { row, stored };
+    });
+  }
+
+  /** The cluster does not store the type of a row, but the derived ID depends on it. */
+  #hasSameType(row: ImportedEvent, { event, by }: StoredRow): boolean {
+    return !this.#file.hasTypes || event.startsWith(derivePrefix({ ...row, by }));
+  }
+
+  /** Saves the first import of a policy a read for each subject. A token for only some subjects cannot tell. */
+  async #hasNoUsage(): Promise<boolean> {
+    const { policy, first, last } = this.#file;
+    try {
+      const page = await this.#client.usage.page({
+        policy,
+        since: new Date(first),
+        at: new Date(last),
+        limit: 1,
+      });
+      return page.usage.length === 0 && page.leftOut === 0 && page.cursor === undefined;
+    } catch (error) {
+      if (error instanceof Refused && error.code === "NOT_ALLOWED") return false;
+      throw error;
+    }
+  }
+
+  /** Reads the periods of these rows, unless they have been read. Each round finds one more period of each subject. */
+  async #readPeriods(batch: readonly ImportedEvent[]): Promise<void> {
+    const isUnknown = ({ subject, at }: ImportedEvent): boolean => {
+      const period = this.#periods.get(subject);
+      return period === undefined || at < period.from || at >= period.until;
+    };
+    let unknown = batch.filter(isUnknown);
+    while (unknown.length > 0) {
+      const asked = new Map(unknown.map((row) => [row.subject, row]));
+      const rows = [...asked.values()];
+      const periods = await findOpenPeriods(this.#client, this.#file.policy, rows);
+      await this.#concurrency.map([...rows.entries()], async ([index, { subject }]) => {
+        const period = periods[index];
+        if (period === undefined) return;
+        this.#periods.set(subject, period);
+        await this.#readCounter(subject, period.key);
+      });
+      unknown = unknown.filter((row) => row.at !== asked.get(row.subject)?.at && isUnknown(row));
+    }
+  }
+
+  async #readCounter(subject: string, key: string): Promise<void> {
+    // Several addresses can share the counter of their network.
+    const name = `${subject}\n${key}`;
+    if (this.#readKeys.has(name)) return;
+    this.#readKeys.add(name);
+    const earliest = this.#file.earliest.get(subject) ?? 0;
+    // The cluster refuses usage that is dated more than a day ahead, so an earlier recording belongs to no row of the file.
+    const isRecent = ({ recordedAt }: RecordedEvent): boolean =>
+      new Date(recordedAt).getTime() >= earliest - DAY_MS;
+    let cursor: string | undefined;
+    do {
+      const limit = cursor === undefined ? FIRST_PAGE_EVENTS : PAGE_MAX;
+      const page = await this.#client.events(key, { order: "newest", limit, cursor });
+      for (const { event, by, at, label } of page.events) {
+        const time = new Date(at).getTime();
+        if (time < earliest || time > this.#file.last || (by >= 0 && !isDerivedId(event))) continue;
+        const slot = toSlot(subject, time, label);
+        this.#missing.set(`${subject}\n${event}`, { event, by: BigInt(by), slot });
+        this.#slots.set(slot, this.#slots.get(slot));
+      }
+      cursor = page.events.every(isRecent) ? page.cursor : undefined;
+    } while (cursor !== undefined);
+  }
+}

@@ -1,0 +1,25 @@
+/** Adapts the number of concurrent calls to the cluster's speed, so that a rate limit or a run of slow calls causes no timeouts. */
+
+import { CALLS_MAX } from "../../base/index.ts";
+
+const GROUP_MIN = 32;
+/** A group that takes longer halves the next one, and any other doubles it. */
+const GROUP_MS = 1_000;
+
+export class Concurrency {
+  #size = GROUP_MIN;
+
+  /** Calls `call` for one group of items at a time, and returns the results in the order of the items. */
+  async map<Item, Result>(items: readonly Item[], call: (item: Item) => Promise<Result>): Promise<Result[]> {
+    const results: Result[] = [];
+    while (results.length < items.length) {
+      const beganMs = performance.now();
+      results.push(
+        ...(await Promise.all(items.slice(results.length, results.length + this.#size).map(call))),
+      );
+      const isSlow = performance.now() - beganMs > GROUP_MS;
+      this.#size = isSlow ? Math.max(GROUP_MIN, this.#size / 2) : Math.min(CALLS_MAX, this.#size * 2);
+    }
+    return results;
+  }
+}
