@@ -17,6 +17,8 @@ const SUM_MS = 30_000;
 export interface Raftally {
   readonly cluster: ProcessCluster;
   readonly directory: string;
+  /** The installed command line, which the nodes run too. */
+  readonly program: string;
 }
 
 /** All started clusters. Their nodes are killed if this process dies without stopping them. */
@@ -64,7 +66,7 @@ export async function startRaftally(
   try {
     context.signal.throwIfAborted();
     await cluster.leader();
-    return { cluster, directory: context.directory };
+    return { cluster, directory: context.directory, program };
   } catch (error) {
     await cluster.stop();
     throw error;
