@@ -49,7 +49,8 @@ async function openRaftally({ call, clientModule, urls, name }: RaftallyBackend)
         })),
       ),
     reserve: async (subject) => {
-      const [key, event] = [`${name}:${subject}`, crypto.randomUUID()];
+      const key = `${name}:${subject}`;
+      const event = crypto.randomUUID();
       await client.increment(key, { max: AMPLE, event, hold: `${HOLD_SECONDS}s` });
       await client.confirm(key, { event });
     },
@@ -73,7 +74,8 @@ function otherLibrary(task: Task, limiter: Pick<RateLimiterAbstract, "consume">,
     limit: (subject) => limiter.consume(subject),
     usage: (subject) => run("record", `usage:${subject}`, crypto.randomUUID()),
     reserve: async (subject) => {
-      const [key, id] = [`reserve:${subject}`, crypto.randomUUID()];
+      const key = `reserve:${subject}`;
+      const id = crypto.randomUUID();
       await run("hold", key, id);
       if ((await run("confirm", key, id)) !== 1) throw new Error(`${key} has no hold ${id}`);
     },

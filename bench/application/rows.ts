@@ -38,6 +38,7 @@ import { type ApplicationResult, measureCallers, measureExpress } from "./launch
 import { SCHEMA } from "./statements.ts";
 
 const NODES = 3;
+const MANY_CALLERS = 512;
 const FAR_RTT_MS = 50;
 /** Distant callers without think times would run in lockstep, which favors a client that shares requests. */
 const FAR_THINK_MS_MAX = 10;
@@ -55,10 +56,20 @@ interface Row<Call = RaftallyBackend["call"]> {
 const FIXED = { call: "limit", policy: { max: AMPLE, window: `${WINDOW_SECONDS}s` } } as const;
 const MONTHLY = { max: AMPLE, per: "month" } as const;
 
-const TASK_ROWS: readonly Row<Task>[] = [
+const MAIN_ROWS: readonly Row<Task>[] = [
   { ...FIXED, id: "limit", about: "checks of a fixed window" },
   { id: "usage", about: "single events, each counted once", call: "usage", policy: MONTHLY },
   { id: "reserve", about: "holds, each followed by its confirmation", call: "reserve" },
+];
+
+const TASK_ROWS: readonly Row<Task>[] = [
+  ...MAIN_ROWS,
+  ...MAIN_ROWS.map((row) => ({
+    ...row,
+    id: `${row.id}-${MANY_CALLERS}`,
+    about: `${row.about}, with ${MANY_CALLERS} callers`,
+    callers: MANY_CALLERS,
+  })),
   { ...FIXED, id: "eight", about: "checks of a fixed window by 8 callers", callers: 8 },
 ];
 

@@ -6,8 +6,6 @@ import sys
 import time
 import uuid
 
-SUBJECTS = 10_000
-CALLERS = 64
 MAX = 1_000_000_000
 # On a busy machine, the default timeout would measure an outage.
 TIMEOUT_SECONDS = 10
@@ -25,7 +23,7 @@ operations = 0
 def next_subject(_=None):
     global operations
     operations += 1
-    return f"customer-{operations % SUBJECTS}"
+    return f"customer-{operations % settings['subjects']}"
 
 
 def read_meter():
@@ -116,7 +114,7 @@ def create_callers():
 
     async def app(scope, _, send):
         end = time.monotonic() + float(scope["query_string"])
-        await asyncio.gather(*(repeat(end) for _ in range(CALLERS)))
+        await asyncio.gather(*(repeat(end) for _ in range(settings["callers"])))
         await respond(send, b"")
 
     return app

@@ -22,6 +22,7 @@ const { values } = parseArgs({
     baseline: { type: "string", default: "3ebdf1ff" },
     rounds: { type: "string", default: "5" },
     only: { type: "string", default: "" },
+    scale: { type: "string", default: "1" },
   },
 });
 
@@ -29,6 +30,8 @@ const TREE = join(import.meta.dirname, "../..");
 const PACKAGE = "clients/python/src";
 const APPLICATION = join(import.meta.dirname, "../python/application.py");
 const SLICE_SECONDS = 1;
+const CALLERS = 64 * Number(values.scale);
+const SUBJECTS = 10_000 * Number(values.scale);
 
 interface Load {
   readonly name: string;
@@ -39,9 +42,9 @@ interface Load {
 }
 
 const LOADS: readonly Load[] = [
-  { name: "fastapi", title: "FastAPI, 64 connections", connections: 64, hasRedis: true },
-  { name: "limit", title: "`AsyncClient.limit`, 64 callers", hasRedis: true },
-  { name: "record", title: "`AsyncClient.record`, 64 callers", hasRedis: true },
+  { name: "fastapi", title: `FastAPI, ${CALLERS} connections`, connections: CALLERS, hasRedis: true },
+  { name: "limit", title: `\`AsyncClient.limit\`, ${CALLERS} callers`, hasRedis: true },
+  { name: "record", title: `\`AsyncClient.record\`, ${CALLERS} callers`, hasRedis: true },
   { name: "flask", title: "Flask, one request at a time", connections: 1, hasRedis: false },
   { name: "django", title: "Django, one request at a time", connections: 1, hasRedis: false },
 ];
@@ -77,7 +80,15 @@ const { cluster } = await startRaftally(context, 1, { flags: ["--new-cluster"] }
 async function start(load: Load, limiter: Side["limiter"], tree = TREE): Promise<Side> {
   const [port = 0] = await freePorts(1);
   const redisUrl = `redis://127.0.0.1:${redis.port}`;
-  const settings = JSON.stringify({ load: load.name, limiter, port, redisUrl, url: cluster.nodes[0]?.url });
+  const settings = JSON.stringify({
+    load: load.name,
+    limiter,
+    port,
+    redisUrl,
+    url: cluster.nodes[0]?.url,
+    callers: CALLERS,
+    subjects: SUBJECTS,
+  });
   const env = { PYTHONPATH: join(tree, PACKAGE) };
   const child = new Child(values.python, ["-B", APPLICATION, settings], { env });
   await child.until("listening", () => listens(port));
