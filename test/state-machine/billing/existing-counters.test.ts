@@ -31,3 +31,19 @@ it("enforces the quota on usage that was set directly in the period's counter, a
   account.apply({ kind: "add", key: "p:acme:2030-01", by: 5n });
   expect(account.on("02-05").invoice()).toEqual(["2030-01 01-01..02-01 105/100"]);
 });
+
+it("a list of events adds to a directly set counter and to new ones, and each subject gets one period", () => {
+  const account = new Account();
+  account.on("01-10").apply({ kind: "set", key: "p:acme:2030-01", value: 40n });
+  const limits = ["other", "acme", "other", "acme"].map((subject, at) => ({
+    policy: "p",
+    subject,
+    cost: 1n,
+    event: `event-${at}`,
+  }));
+  account.check({ kind: "limit", limits, isUsage: true });
+  expect(account.on("02-05").invoice().toSorted()).toEqual([
+    "2030-01 01-01..02-01 42/100",
+    "p:other:2030-01 01-01..02-01 2/100",
+  ]);
+});
