@@ -96,9 +96,9 @@ async function createRules(client: RaftallyClient): Promise<void> {
 /** @throws {Error} unless the cluster has all usage of the files. */
 async function verifyUsage(client: RaftallyClient): Promise<void> {
   const expected = CUSTOMERS * jobs.reduce((sum, [, { tokens }]) => sum + tokens, 0);
+  const since = new Date(STARTED_MS - (DAYS + 3) * DAY_MS);
   let found = 0;
-  for await (const { used } of client.usage.list({ policy: POLICY, since: daysAgo(DAYS + 2) }))
-    found += Number(used);
+  for await (const { used } of client.usage.list({ policy: POLICY, since })) found += Number(used);
   if (found !== expected) throw new Error(`the cluster has ${found} tokens, expected ${expected}`);
 }
 
