@@ -25,6 +25,6 @@ it("raftally erase triples its concurrent subjects in each round of responses, u
   expect(await runRounds(600, () => 500)).toEqual([8, 24, 72, 216, 256, 24]);
 });
 
-it("raftally erase returns to eight concurrent subjects after a slow round", async () => {
-  expect(await runRounds(136, (round) => (round === 2 ? 3_001 : 500))).toEqual([8, 24, 72, 8, 24]);
+it("raftally erase halves its concurrent subjects after a slow round", async () => {
+  expect(await runRounds(248, (round) => (round === 2 ? 5_001 : 500))).toEqual([8, 24, 72, 36, 108]);
 });

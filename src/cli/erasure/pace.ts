@@ -3,11 +3,11 @@
  * for all its scans, so the rate grows with this number.
  */
 
-/** Starts at the minimum, triples in each round of responses, and returns to the minimum if a subject is slow. */
 export const CONCURRENT_SUBJECTS = { min: 8, max: 256 } as const;
-const GROWTH = 2;
+/** The change with each finished subject. A round of quick subjects triples the number, and a slow round halves it. */
+const GROWTH = { quick: 2, slow: -0.5 };
 /** A slower subject has met a limit, such as the node's CPU or the token's rate. With more subjects, requests would time out. */
-const SLOW_MS = 3_000;
+const SLOW_MS = 5_000;
 
 export class Pace {
   readonly #max: number;
@@ -32,7 +32,8 @@ export class Pace {
       await work(item).catch((error: unknown) => failures.push(error));
       const [oldest = task] = running;
       const isSlow = performance.now() - oldest.sinceMs > SLOW_MS;
-      this.#limit = isSlow ? CONCURRENT_SUBJECTS.min : Math.min(this.#max, this.#limit + GROWTH);
+      const limit = this.#limit + (isSlow ? GROWTH.slow : GROWTH.quick);
+      this.#limit = Math.max(CONCURRENT_SUBJECTS.min, Math.min(this.#max, limit));
       running.delete(task);
       onFinish();
     };
