@@ -5,7 +5,7 @@ import { StepSlots } from "../../../src/api/steps/step-slots.ts";
 import type { NodeService } from "../../../src/node/service/index.ts";
 import { CreditBench } from "../kits/credit-kit.ts";
 
-it("concurrent erasures write 16 steps at a time, share their queries to the members, and remove only their subjects", async () => {
+it("concurrent erasures write eight steps at a time, share their queries to the members, and remove only their subjects", async () => {
   const api = await CreditBench.start({ notifyAt: [1] });
   const { service } = api;
   const subjects = Array.from({ length: 60 }, (_, at) => `gone-${at}`);
@@ -34,7 +34,7 @@ it("concurrent erasures write 16 steps at a time, share their queries to the mem
     subjects.map((one) => api.ok("DELETE", `/v1/subjects/${one}?force=true`)),
   );
   for (const result of results) expect(result).toMatchObject({ notices: 1, done: true, missing: [] });
-  expect(peaks).toEqual({ writes: 16, queries: (await service.members()).length });
+  expect(peaks).toEqual({ writes: 8, queries: (await service.members()).length });
   expect(queries.mock.calls.length / peaks.queries).toBeLessThan(subjects.length);
   expect(forgotten.sort()).toEqual(subjects.toSorted());
   expect([service.search("gone-"), service.search("kept")]).toEqual([[], kept]);
