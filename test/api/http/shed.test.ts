@@ -113,6 +113,18 @@ it("under overload, a multi-call request (/v1/calls) of only increments is refus
 });
 
 it.each([
+  ["GET", 429],
+  ["PATCH", 200],
+])("a node that refuses increments gives a %s in /v1/subject-calls the status %i", async (method, status) => {
+  const { open, service } = await serve(shedUsual());
+  service.time = Date.now();
+  const calls = [{ method, path: "/v1/subjects/acme", body: { plan: null } }];
+  const shared = request("POST /v1/subject-calls", JSON.stringify({ calls }));
+  const { body } = await new RawConnection(await open()).send(shared).answer();
+  expect(JSON.parse(body).results).toMatchObject([{ status }]);
+});
+
+it.each([
   ["confirm", -1n],
   ["release", 0n],
 ])(
