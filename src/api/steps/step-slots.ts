@@ -15,14 +15,15 @@ export class StepSlots {
 
   /**
    * Calls `work` once a slot is free, in the order of arrival.
+   * @param hasWritten - lets the request wait however long it takes, because the refusal says that nothing has changed.
    * @throws {ProblemError} (rejects) OVERLOADED, without having called `work`.
    */
-  async run<Result>(work: () => Promise<Result>): Promise<Result> {
+  async run<Result>(work: () => Promise<Result>, hasWritten = false): Promise<Result> {
     const queuedMs = this.#free > 0 ? undefined : performance.now();
     if (queuedMs === undefined) this.#free--;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {
-      if (queuedMs !== undefined && performance.now() - queuedMs >= WAIT_MS_MAX)
+      if (!hasWritten && queuedMs !== undefined && performance.now() - queuedMs >= WAIT_MS_MAX)
         throw overloaded("This request has waited too long behind other requests of its kind.");
       return await work();
     } finally {

@@ -57,3 +57,41 @@ it("a request that has waited too long for a slot is refused, and a failure free
   expect(work).not.toHaveBeenCalled();
   expect(await slots.run(work)).toBe("done");
 });
+
+it("an erasure that has removed data is not refused for its wait, because the refusal says that nothing has changed", async () => {
+  const api = await CreditBench.start({ notifyAt: [1] });
+  const record = (event: string) =>
+    api.ok("POST", "/v1/usage", { events: [{ policy: "tokens", subject: "gone", event, by: 5 }] });
+  await record("first");
+  const now = vi.spyOn(performance, "now");
+  onTestFinished(() => now.mockRestore());
+  const service: NodeService = api.service;
+  const read = service.read.bind(service);
+  const others: Promise<unknown>[] = [];
+  let endStall = (): void => undefined;
+  const stall = new Promise<void>((resolve) => {
+    endStall = resolve;
+  });
+  let scans = 0;
+  let stalled = 0;
+  vi.spyOn(service, "read").mockImplementation(async (query, ...rest) => {
+    if (query.kind === "policies" && others.length > 0) {
+      stalled++;
+      await stall;
+    }
+    if (query.kind !== "inventory" || ++scans !== 2) return read(query, ...rest);
+    // The second scan finds new data, and eight other erasures take all slots meanwhile.
+    await record("second");
+    for (let at = 0; at < 8; at++) others.push(api.ok("DELETE", `/v1/subjects/other-${at}`));
+    while (stalled < 8) await setImmediate();
+    const result = await read(query, ...rest);
+    void setImmediate().then(() => {
+      now.mockReturnValue(performance.now() + WAIT_MS_MAX);
+      endStall();
+    });
+    return result;
+  });
+  expect(await api.ok("DELETE", "/v1/subjects/gone?force=true")).toMatchObject({ changed: true });
+  await Promise.all(others);
+  expect(stalled).toBe(8);
+});
