@@ -5,8 +5,9 @@ import { FRACTION, NO_NUMBER, readNumber } from "./numbers.ts";
 /** Matches the placeholders that people and programs write for a missing number. */
 export const PLACEHOLDER =
   /^(?:n\/?a|n\.a\.|k\.a\.|null|nil|none|nan|undefined|unknown|missing|tbd|\\N|[-\u2013\u2014?.]+|#[a-z/0]{3,}[!?]?)$/i;
-/** Matches a flag, or a number with a unit, such as `$40`, `5%` or `12 pcs`. */
-const MEASURE = /^(?:true|false|-?\p{Sc} ?-?[0-9.,]+|-?[0-9.,]+(?: ?[\p{Sc}%]| \p{L}{1,5}\.?))$/iu;
+/** Matches a flag, or a number with a unit, such as `$40`, `5%` or `12 pcs`. U+FFFD is a sign or letter that could not be decoded. */
+const MEASURE =
+  /^(?:true|false|-?[\p{Sc}\ufffd] ?-?[0-9.,]+|-?[0-9.,]+(?: ?[\p{Sc}%\ufffd]| [\p{L}\ufffd]{1,5}\.?))$/iu;
 /** Matches a Unix time from 2001 to 2096, in seconds, ms, µs or ns. */
 const UNIX_TIME = /^[1-3](?:[0-9]{3}){3,6}(?:\.[0-9]+)?$/;
 

@@ -119,6 +119,9 @@ describe("an import of counters", () => {
     ],
     ["the same with quotes", latin1('sku,note,quantity\ncup,"caf\xe9",8\njug,\xe9,2'), { cup: 8, jug: 2 }],
     ["the same in JSON", latin1('[{"key":"cup","note":"caf\xe9","value":8}]'), { cup: 8 }],
+    ["Windows-1252 in ignored prices", latin1("Artikel;Menge;Preis\ncup;8;2,50 \x80"), { cup: 8 }],
+    ["the same in pounds", latin1("item,left,price\ncup,8,\xa32.50"), { cup: 8 }],
+    ["Windows-1252 in an ignored unit", latin1("Artikel;Menge;Packung\ncup;8;6 St\xfcck"), { cup: 8 }],
     ["Windows-1252 in a title and a header", latin1("M\xe4rz\n\nArtikel;St\xfcck\ncup;8"), { cup: 8 }],
     ["Excel's dash for 0", "sku, stock \ncup, -   \njug, 12 \nmug, (3)", { cup: 0, jug: 12, mug: -3 }],
     [
