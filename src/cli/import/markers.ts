@@ -10,7 +10,7 @@ import type { Checked } from "./check.ts";
 import { formatList, ImportError } from "./findings.ts";
 import type { Layout } from "./layout.ts";
 import type { Run } from "./run.ts";
-import { MARKER_TTL, type WriteMode } from "./send.ts";
+import { MARKER_TTL, type Markers, type WriteMode } from "./send.ts";
 
 export interface Plan extends Run {
   readonly layout: Layout;
@@ -61,9 +61,9 @@ function receiptsOfRows(plan: Plan): string {
   return `${receiptsOfFile(plan)}${shortHash([keyPrefix, key, value, runId])}:`;
 }
 
-/** Ends with the hash of the run's markers, which stay behind if the token may not delete them. */
-export function receiptKey(plan: Plan): string {
-  return receiptsOfRows(plan) + hashOptions(plan);
+/** The receipt ends with the hash of the run's markers, which stay behind if the token may not delete them. */
+function withReceipt(plan: Plan, markers: Omit<Markers, "receipt">): Markers {
+  return { ...markers, receipt: receiptsOfRows(plan) + markers.prefix.slice(-HASH_LENGTH) };
 }
 
 function alreadyAdded({ expiresAt }: Counter, { values }: Plan): ImportError {
@@ -77,12 +77,14 @@ function alreadyAdded({ expiresAt }: Counter, { values }: Plan): ImportError {
   );
 }
 
-/** Returns the prefix of this run's markers. @throws {ImportError} if `--add` could count rows of an earlier run again. */
-export async function findMarker(plan: Plan, client: RaftallyClient): Promise<string> {
+/** @throws {ImportError} if `--add` could count rows of an earlier run again. */
+export async function findMarker(plan: Plan, client: RaftallyClient): Promise<Markers> {
   const ofFile = `${PREFIX}v2:${plan.source.sha256.slice(0, HASH_LENGTH)}:`;
-  const own = ofFile + hashOptions(plan);
+  const unguarded = ofFile + hashOptions(plan);
+  if (plan.mode !== "add") return { prefix: unguarded, receipt: undefined, isGuarded: false };
+  // A guard changes the size of the batches, so their markers need another name.
+  const own = withReceipt(plan, { prefix: ofFile + shortHash([unguarded]), isGuarded: true });
   const old = PREFIX + hashOptions(plan);
-  if (plan.mode !== "add") return own;
   // The markers are read first, because a run that finishes meanwhile writes its receipt before it deletes them.
   let keys: string[] = [];
   for await (const { key } of client.counters({ match: MARKERS, limit: PAGE_MAX })) keys.push(key);
@@ -93,9 +95,12 @@ export async function findMarker(plan: Plan, client: RaftallyClient): Promise<st
     keys = keys.filter((key) => !key.startsWith(finished));
   }
   const has = (marker: string): boolean => keys.some((key) => key.startsWith(marker));
-  if (has(own)) return own;
+  if (has(own.prefix)) return own;
+  // Release 2.0.0 added a file without a guard.
+  if (has(unguarded)) return withReceipt(plan, { prefix: unguarded, isGuarded: false });
   // Release 1.1.0 read a file with `--encoding` differently, and so may have formed other batches.
-  if (has(old) && plan.values.encoding === undefined) return old;
+  if (has(old) && plan.values.encoding === undefined)
+    return withReceipt(plan, { prefix: old, isGuarded: false });
   const sameFile = keys.filter((key) => key.startsWith(ofFile));
   if (sameFile.length > 0)
     throw new ImportError(

@@ -19,18 +19,27 @@ const LANES = 2;
 /** Markers and receipts expire, so that they do not pile up. */
 export const MARKER_TTL = "720h";
 /**
- * Entries are sorted by key in chunks of this size before they are sent. Sorting saves disk writes, because a node
+ * Entries are sorted by key in chunks of this many batches before they are sent. Sorting saves disk writes, because a node
  * rewrites every database page that a batch touches, and neighbouring keys share pages.
  */
-const ORDERED = 200 * ENTRIES_MAX;
+const ORDERED_BATCHES = 200;
+
+export interface Markers {
+  /** The start of the markers' keys. */
+  readonly prefix: string;
+  /** The key of the counter that is created once all entries are written, if a second run must be refused. */
+  readonly receipt: string | undefined;
+  /**
+   * Whether each batch has a *guard* in place of one entry: an operation that fails if the receipt exists. A run that
+   * finishes deletes the markers, so only the guard keeps a concurrent run from writing its remaining batches again.
+   */
+  readonly isGuarded: boolean;
+}
 
 export interface Sending {
   readonly client: RaftallyClient;
   readonly mode: WriteMode;
-  /** The key prefix of this import's markers. */
-  readonly marker: string;
-  /** The key of the counter that is created once all entries are written, if a second run must be refused. */
-  readonly receipt: string | undefined;
+  readonly markers: Markers;
   /** The word for an entry's position in messages: "Line" or "Item". */
   readonly unit: string;
   /** Called with the number of entries that are done. */
@@ -47,11 +56,14 @@ export interface Sending {
  * @throws {ImportError} if the cluster refuses an entry.
  */
 export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Sending): Promise<number> {
-  const { client, marker, receipt, onDone } = sending;
+  const { client, markers, onDone } = sending;
+  const { prefix, receipt, isGuarded } = markers;
+  const size = isGuarded ? ENTRIES_MAX - 1 : ENTRIES_MAX;
   const lanes: readonly Lane[] = await Promise.all(
     Array.from({ length: LANES }, async (_, at) => {
-      const key = `${marker}:${at}`;
-      return { marker: key, before: Number((await client.get(key))?.value ?? 0n), sent: Promise.resolve() };
+      const marker = `${prefix}:${at}`;
+      const before = Number((await client.get(marker))?.value ?? 0n);
+      return { marker, before, guardedKey: isGuarded ? receipt : undefined, sent: Promise.resolve() };
     }),
   );
   const arrived = (): Promise<unknown> => Promise.all(lanes.map(({ sent }) => sent));
@@ -68,7 +80,7 @@ export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Se
     await (first.key <= latest ? arrived() : lane.sent);
     latest = last.key;
     const number = Math.floor(batches / LANES);
-    if (number >= lane.before) lane.sent = write(batch, { ...sending, marker: lane.marker, number });
+    if (number >= lane.before) lane.sent = write(batch, { ...sending, lane, number });
     // Avoid an unhandled rejection. The failure surfaces where the promise is awaited.
     lane.sent.catch(() => undefined);
     batches += 1;
@@ -76,8 +88,8 @@ export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Se
     onDone(done);
   };
   try {
-    for await (const some of ordered(entries)) {
-      for (let at = 0; at < some.length; at += ENTRIES_MAX) await flush(some.slice(at, at + ENTRIES_MAX));
+    for await (const some of ordered(entries, ORDERED_BATCHES * size)) {
+      for (let at = 0; at < some.length; at += size) await flush(some.slice(at, at + size));
     }
     await arrived();
   } finally {
@@ -88,7 +100,7 @@ export async function send(entries: AsyncIterable<readonly Entry[]>, sending: Se
   // Ignore a failure to delete the markers: all entries are written, and an error would make the user import again.
   await client.batch(lanes.map(({ marker: key }) => ({ op: "delete", key }))).catch(() => undefined);
   const before = lanes.reduce((sum, lane) => sum + lane.before, 0);
-  return Math.min(done, before * ENTRIES_MAX);
+  return Math.min(done, before * size);
 }
 
 /** The value is 0, so that no sum changes. An increment by 0 would create no counter, and a `count` token may not set one. */
@@ -105,19 +117,22 @@ interface Lane {
   readonly marker: string;
   /** The number of this lane's batches that an earlier run of the same import had written. */
   readonly before: number;
+  /** The receipt, while this lane's batches have a guard. */
+  guardedKey: string | undefined;
   sent: Promise<void>;
 }
 
-/** Sorts the entries by key in chunks of {@link ORDERED}. Entries with equal keys keep the order of the file. */
+/** Sorts the entries by key in chunks. Entries with equal keys keep the order of the file. */
 async function* ordered(
   entries: AsyncIterable<readonly Entry[]>,
+  chunkSize: number,
 ): AsyncGenerator<readonly Entry[], void, void> {
   let some: Entry[] = [];
   const inOrder = (): readonly Entry[] => some.sort((a, b) => (a.key === b.key ? 0 : a.key < b.key ? -1 : 1));
   for await (const arrived of entries) {
     for (const entry of arrived) {
       some.push(entry);
-      if (some.length < ORDERED) continue;
+      if (some.length < chunkSize) continue;
       yield inOrder();
       some = [];
     }
@@ -125,20 +140,33 @@ async function* ordered(
   yield inOrder();
 }
 
-async function write(batch: readonly Entry[], sending: Sending & { readonly number: number }): Promise<void> {
-  const { client, mode, marker, number, unit, onExisting, onExpired } = sending;
-  const counted: Operation = { key: marker, by: 1, max: number + 1, expires: MARKER_TTL };
+async function write(
+  batch: readonly Entry[],
+  sending: Sending & { readonly lane: Lane; readonly number: number },
+): Promise<void> {
+  const { client, mode, lane, number, unit, onExisting, onExpired } = sending;
+  const counted: Operation = { key: lane.marker, by: 1, max: number + 1, expires: MARKER_TTL };
   for (let now = Date.now(); ; now = Math.max(now, Date.now())) {
     // An expiry in the past would be refused.
     const live = batch.filter((entry) => !hasExpired(entry, now));
     const entries = mode === "absent" ? await missing(live, client) : live;
+    const key = lane.guardedKey;
+    const guard: readonly Operation[] = key === undefined ? [] : [{ op: "delete", key, ifRevision: 0 }];
     try {
-      await client.batch([counted, ...entries.map((entry) => operationOf(entry, mode))]);
+      await client.batch([counted, ...entries.map((entry) => operationOf(entry, mode)), ...guard]);
       onExisting(live.length - entries.length);
       for (const entry of batch) if (hasExpired(entry, now)) onExpired(entry);
       return;
     } catch (error) {
-      if (!(error instanceof Refused) || error.position === undefined) throw error;
+      if (!(error instanceof Refused)) throw error;
+      // A token that may not delete needs no guard, because its runs leave their markers.
+      if (key !== undefined && error.code === "NOT_ALLOWED") {
+        lane.guardedKey = undefined;
+        continue;
+      }
+      // The receipt exists, so a concurrent run has written this batch.
+      if (key !== undefined && error.code === "REVISION_MISMATCH") return;
+      if (error.position === undefined) throw error;
       // Operation 0 increments the marker. If it is already at its `max`, this batch was written before and only the
       // response was lost.
       if (error.position === 0 && error.code === "LIMIT_REACHED") return;

@@ -420,8 +420,31 @@ describe("a finished --add", () => {
     expect(await counters()).toMatchObject({ home: 5 });
   });
 
+  it("is not added again by a concurrent run whose batch arrives after the markers are deleted", async () => {
+    vi.stubGlobal("fetch", (async (url, init) => {
+      if (String(init?.body).includes('"home"')) {
+        vi.stubGlobal("fetch", cluster.fetch);
+        await run(CONTENT, FLAGS);
+      }
+      return cluster.fetch(url, init);
+    }) satisfies typeof fetch);
+    expect((await run(CONTENT, FLAGS)).exitCode).toBe(0);
+    expect(await counters()).toEqual({ home: 5 });
+  });
+
+  it("is added once by a token that may not delete", async () => {
+    const { token } = await client.createToken("job", { read: [""], count: [""] });
+    await client.setAccess({});
+    const flags = `${FLAGS} --token ${token}`;
+    expect((await run(CONTENT, flags)).exitCode).toBe(0);
+    await expectStop(CONTENT, flags, "--run-id");
+    const { home, ...markers } = await counters();
+    expect([home, Object.values(markers)]).toEqual([5, [1]]);
+  });
+
   it("counts as finished even if it could not delete its markers", async () => {
-    expect((await runFailing('"delete"', CONTENT, FLAGS)).exitCode).toBe(0);
+    expect((await runFailing('"delete","key":"raftally-import:v2', CONTENT, FLAGS)).exitCode).toBe(0);
+    expect(Object.keys(await counters())).toHaveLength(2);
     await expectStop(CONTENT, FLAGS, "--run-id");
     await run(CONTENT, `${FLAGS} --run-id tuesday`);
     expect(await counters()).toMatchObject({ home: 10 });
@@ -434,7 +457,7 @@ describe("an interrupted --add", () => {
 
   /** Interrupts the import after its last batch. */
   async function interrupt(flags = FLAGS): Promise<void> {
-    expect((await runFailing(":receipt:", CONTENT, flags)).exitCode).not.toBe(0);
+    expect((await runFailing('"by":-1', CONTENT, flags)).exitCode).not.toBe(0);
   }
 
   it("resumes a repeat with the same --run-id", async () => {
@@ -467,6 +490,17 @@ describe("an interrupted --add", () => {
     await interrupt();
     await run("cup,1", "--add");
     expect(await counters()).toMatchObject({ cup: 16 });
+  });
+
+  it("of release 2.0.0 resumes after that release's batch of 999 rows", async () => {
+    const rows = Array.from({ length: 1_000 }, (_, at) => `k${1_000 + at},1`);
+    const content = `key,value\n${rows.join("\n")}`;
+    const ofFile = hash("sha256", content);
+    const ofOptions = hash("sha256", JSON.stringify([ofFile, "add", null, "key", "value"]));
+    await client.set(`raftally-import:v2:${ofFile.slice(0, 16)}:${ofOptions.slice(0, 16)}:0`, 1);
+    expect((await run(content, "--add")).exitCode).toBe(0);
+    expect(await counters()).toEqual({ k1999: 1 });
+    await expectStop(content, "--add", "--run-id");
   });
 
   describe("of release 1.1.0", () => {

@@ -778,7 +778,7 @@ describe("the expiry of an imported row", () => {
     expect((await run(content, "--add --timeout 1s")).error).toContain("The import is incomplete.");
     service.write = write;
     vi.setSystemTime(NOW + 60_000);
-    expect((await run(content, "--add")).error).toContain("already processed 999 rows");
+    expect((await run(content, "--add")).error).toContain("already processed 998 rows");
     expect(new Set(Array.from({ length: 2_500 }, (_, at) => service.counter(`k${at}`)?.value))).toEqual(
       new Set([1n]),
     );
