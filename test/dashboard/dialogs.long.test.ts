@@ -268,6 +268,15 @@ describe("Create token", () => {
     expect(await page.getByLabel("Secret of shop").count()).toBe(0);
   });
 
+  it("explains an outage without the client's attempts", async (context) => {
+    const page = await (await start(context)).openOperations();
+    const dialog = await openDialog(page, "Create token", { Name: "shop" });
+    const json = { code: "NO_LEADER", outcome: "not-applied", detail: "no leader", retryAfterMs: 60_000 };
+    await page.route("**/v1/tokens", (route) => route.fulfill({ status: 503, json }));
+    await submit(dialog);
+    expect(await awaitText(dialog.getByRole("alert"))).toMatch(/^The cluster is unavailable/);
+  });
+
   it("reads stock:* as the prefix stock:, and refuses a star inside a prefix", async (context) => {
     const { client, openOperations } = await start(context);
     const fields = { Name: "shop", "Key prefix 1": "stock:*:eu" };

@@ -1,7 +1,8 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";
-import { OutcomeUnknown } from "../../client/index.ts";
+import { OutcomeUnknown, Unavailable } from "../../client/index.ts";
+import { describeError } from "../counters/use-read.ts";
 
 export interface RequestCallbacks {
   /** Called after the request, even if it failed, because it may still have taken effect. */
@@ -39,8 +40,7 @@ export function RequestForm(props: RequestFormProps): VNode {
       // The user may have left the view with the browser's Back button, and opened another dialog.
       if (form.isConnected) onClose();
     } catch (error) {
-      const message = error instanceof Error ? error.message : String(error);
-      setProblem(error instanceof OutcomeUnknown ? ifUnknown : visible(message));
+      setProblem(error instanceof OutcomeUnknown ? ifUnknown : describeFailure(error));
       if (error instanceof OutcomeUnknown) setMayHaveApplied(true);
       setBusy(false);
     }
@@ -72,4 +72,9 @@ export function RequestForm(props: RequestFormProps): VNode {
       </div>
     </form>
   );
+}
+
+function describeFailure(error: unknown): string {
+  if (error instanceof Unavailable) return describeError(error);
+  return visible(error instanceof Error ? error.message : String(error));
 }
