@@ -56,7 +56,7 @@ const add = command({
   options: {
     webhookName: optional("name", {
       placeholder: "NAME",
-      help: "The webhook's name, which is default if you omit it.",
+      help: `The webhook's name. Without this option, the name is "default".`,
       read: text,
     }),
     webhookFrom: optional("from", {

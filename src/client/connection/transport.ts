@@ -74,8 +74,10 @@ export const BUFFERED_BYTES_MAX: number = 64 * 1024 * 1024;
 
 /** @throws {RangeError} beyond {@link BUFFERED_BYTES_MAX}. */
 export async function readText(body: ReadableStream<Uint8Array>): Promise<string> {
-  const [reader, decoder] = [body.getReader(), new TextDecoder()];
-  let [text, bytes] = ["", 0];
+  const reader = body.getReader();
+  const decoder = new TextDecoder();
+  let text = "";
+  let bytes = 0;
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
     bytes += chunk.value.length;
     if (bytes > BUFFERED_BYTES_MAX) {

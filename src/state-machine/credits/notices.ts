@@ -61,7 +61,8 @@ export function expireNotices(transaction: Target, budget: number): void {
 }
 
 function removeOldest({ workingSet, totals }: Target): void {
-  const [rows, serial] = [workingSet.rows(PERIODS), (totals.noticesRemoved ?? 0) + 1];
+  const rows = workingSet.rows(PERIODS);
+  const serial = (totals.noticesRemoved ?? 0) + 1;
   rows.replace(totals, NOTICE_SET, noticeId(serial), undefined);
   totals.noticesRemoved = serial;
   totals.noticeExpiry = serial === totals.notices ? 0 : readNotice(rows, serial + 1).time + NOTICE_KEPT_MS;
