@@ -31,6 +31,8 @@ export interface UsageFile {
   readonly policy: string;
   /** The time of each subject's earliest row. */
   readonly earliest: ReadonlyMap<string, number>;
+  /** The period of that row, if it takes new events. */
+  readonly earliestPeriods: ReadonlyMap<string, OpenPeriod>;
   /** The earliest and the latest time of all rows. */
   readonly first: number;
   readonly last: number;
@@ -46,7 +48,7 @@ export class ChangedRows {
   readonly #file: UsageFile;
   readonly #concurrency = new Concurrency();
   /** The period of each subject's latest row. */
-  readonly #periods = new Map<string, OpenPeriod>();
+  readonly #periods: Map<string, OpenPeriod>;
   readonly #readKeys = new Set<string>();
   /** The imported rows and the refunds that the cluster has, and the file has not shown yet, by subject and ID. */
   readonly #missing = new Map<string, StoredRow & { readonly slot: string }>();
@@ -56,6 +58,7 @@ export class ChangedRows {
   constructor(client: RaftallyClient, file: UsageFile) {
     this.#client = client;
     this.#file = file;
+    this.#periods = new Map(file.earliestPeriods);
   }
 
   /** Returns one row for each changed total. @param batches - the file's rows, with their derived IDs. */
@@ -114,23 +117,29 @@ export class ChangedRows {
 
   /** Reads the periods of these rows, unless they have been read. Each round finds one more period of each subject. */
   async #readPeriods(batch: readonly ImportedEvent[]): Promise<void> {
-    const isUnknown = ({ subject, at }: ImportedEvent): boolean => {
-      const period = this.#periods.get(subject);
-      return period === undefined || at < period.from || at >= period.until;
-    };
+    const isUnknown = (row: ImportedEvent): boolean => this.#findPeriod(row) === undefined;
+    await this.#readCounters(batch.map((row) => ({ subject: row.subject, period: this.#findPeriod(row) })));
     let unknown = batch.filter(isUnknown);
     while (unknown.length > 0) {
       const asked = new Map(unknown.map((row) => [row.subject, row]));
       const rows = [...asked.values()];
       const periods = await findOpenPeriods(this.#client, this.#file.policy, rows);
-      await this.#concurrency.map([...rows.entries()], async ([index, { subject }]) => {
-        const period = periods[index];
-        if (period === undefined) return;
-        this.#periods.set(subject, period);
-        await this.#readCounter(subject, period.key);
-      });
+      await this.#readCounters(rows.map(({ subject }, index) => ({ subject, period: periods[index] })));
       unknown = unknown.filter((row) => row.at !== asked.get(row.subject)?.at && isUnknown(row));
     }
+  }
+
+  #findPeriod({ subject, at }: ImportedEvent): OpenPeriod | undefined {
+    const period = this.#periods.get(subject);
+    return period !== undefined && period.from <= at && at < period.until ? period : undefined;
+  }
+
+  async #readCounters(found: readonly { subject: string; period: OpenPeriod | undefined }[]): Promise<void> {
+    await this.#concurrency.map(found, async ({ subject, period }) => {
+      if (period === undefined) return;
+      this.#periods.set(subject, period);
+      await this.#readCounter(subject, period.key);
+    });
   }
 
   async #readCounter(subject: string, key: string): Promise<void> {

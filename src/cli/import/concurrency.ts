@@ -1,8 +1,8 @@
 /** Adapts the number of concurrent calls to the cluster's speed, so that a rate limit or a run of slow calls causes no timeouts. */
 
-import { CALLS_MAX } from "../../base/index.ts";
-
 const GROUP_MIN = 32;
+/** The calls of a group share a log entry or a read, for which the checks of other callers wait. */
+export const GROUP_MAX = 128;
 /** A group that takes longer halves the next one, and any other doubles it. */
 const GROUP_MS = 1_000;
 
@@ -18,7 +18,7 @@ export class Concurrency {
         ...(await Promise.all(items.slice(results.length, results.length + this.#size).map(call))),
       );
       const isSlow = performance.now() - beganMs > GROUP_MS;
-      this.#size = isSlow ? Math.max(GROUP_MIN, this.#size / 2) : Math.min(CALLS_MAX, this.#size * 2);
+      this.#size = isSlow ? Math.max(GROUP_MIN, this.#size / 2) : Math.min(GROUP_MAX, this.#size * 2);
     }
     return results;
   }

@@ -1,7 +1,8 @@
 /** Asks the cluster for the periods of subjects, because only it knows their calendars. */
 
-import { CALLS_MAX, defined, LIMITS_MAX } from "../../base/index.ts";
+import { defined, LIMITS_MAX } from "../../base/index.ts";
 import { type RaftallyClient, Refused } from "../../client/index.ts";
+import { GROUP_MAX } from "./concurrency.ts";
 
 export interface SubjectTime {
   readonly subject: string;
@@ -50,11 +51,27 @@ export async function findOpenPeriods(
   };
   const periods: (OpenPeriod | undefined)[] = [];
   while (periods.length < times.length) {
-    const group = times.slice(periods.length, periods.length + CALLS_MAX);
+    const group = times.slice(periods.length, periods.length + GROUP_MAX);
     const lists = Array.from({ length: Math.ceil(group.length / LIMITS_MAX) }, (_, at) =>
       group.slice(at * LIMITS_MAX, (at + 1) * LIMITS_MAX),
     );
     periods.push(...(await Promise.all(lists.map(ask))).flat());
   }
   return periods;
+}
+
+/** Returns the period of each subject's earliest time, unless that period takes no new events. */
+export async function findEarliestPeriods(
+  client: RaftallyClient,
+  policy: string,
+  earliest: ReadonlyMap<string, number>,
+): Promise<ReadonlyMap<string, OpenPeriod>> {
+  const times = [...earliest].map(([subject, at]) => ({ subject, at }));
+  const periods = await findOpenPeriods(client, policy, times);
+  const bySubject = new Map<string, OpenPeriod>();
+  for (const [index, { subject }] of times.entries()) {
+    const period = periods[index];
+    if (period !== undefined) bySubject.set(subject, period);
+  }
+  return bySubject;
 }
