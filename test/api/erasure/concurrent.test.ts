@@ -5,7 +5,7 @@ import { StepSlots } from "../../../src/api/steps/step-slots.ts";
 import type { NodeService } from "../../../src/node/service/index.ts";
 import { CreditBench } from "../kits/credit-kit.ts";
 
-it("concurrent erasures write eight steps at a time, share their queries to the members, and remove only their subjects", async () => {
+it("concurrent erasures write 24 steps at a time, share their queries to the members, and remove only their subjects", async () => {
   const api = await CreditBench.start({ notifyAt: [1] });
   const { service } = api;
   const subjects = Array.from({ length: 60 }, (_, at) => `gone-${at}`);
@@ -34,7 +34,7 @@ it("concurrent erasures write eight steps at a time, share their queries to the 
     subjects.map((one) => api.ok("DELETE", `/v1/subjects/${one}?force=true`)),
   );
   for (const result of results) expect(result).toMatchObject({ notices: 1, done: true, missing: [] });
-  expect(peaks).toEqual({ writes: 8, queries: (await service.members()).length });
+  expect(peaks).toEqual({ writes: 24, queries: (await service.members()).length });
   expect(queries.mock.calls.length / peaks.queries).toBeLessThan(subjects.length);
   expect(forgotten.sort()).toEqual(subjects.toSorted());
   expect([service.search("gone-"), service.search("kept")]).toEqual([[], kept]);
@@ -80,10 +80,10 @@ it("an erasure that has removed data is not refused for its wait, because the re
       await stall;
     }
     if (query.kind !== "inventory" || ++scans !== 2) return read(query, ...rest);
-    // The second scan finds new data, and eight other erasures take all slots meanwhile.
+    // The second scan finds new data, and 24 other erasures take all slots meanwhile.
     await record("second");
-    for (let at = 0; at < 8; at++) others.push(api.ok("DELETE", `/v1/subjects/other-${at}`));
-    while (stalled < 8) await setImmediate();
+    for (let at = 0; at < 24; at++) others.push(api.ok("DELETE", `/v1/subjects/other-${at}`));
+    while (stalled < 24) await setImmediate();
     const result = await read(query, ...rest);
     void setImmediate().then(() => {
       now.mockReturnValue(performance.now() + WAIT_MS_MAX);
@@ -93,5 +93,5 @@ it("an erasure that has removed data is not refused for its wait, because the re
   });
   expect(await api.ok("DELETE", "/v1/subjects/gone?force=true")).toMatchObject({ changed: true });
   await Promise.all(others);
-  expect(stalled).toBe(8);
+  expect(stalled).toBe(24);
 });
