@@ -15,6 +15,8 @@ import { findOpenPeriods, type OpenPeriod } from "./usage-periods.ts";
 
 /** Covers a month of daily totals. */
 const FIRST_PAGE_EVENTS = 32;
+/** The later pages of concurrent reads share this many events, because checks wait while a node reads them. */
+const SHARED_EVENTS = 4_096;
 
 interface StoredRow {
   readonly event: string;
@@ -50,6 +52,7 @@ export class ChangedRows {
   /** The period of each subject's latest row. */
   readonly #periods: Map<string, OpenPeriod>;
   readonly #readKeys = new Set<string>();
+  #runningReads = 0;
   /** The imported rows and the refunds that the cluster has, and the file has not shown yet, by subject and ID. */
   readonly #missing = new Map<string, StoredRow & { readonly slot: string }>();
   /** The slots that have such rows, each with the file's rows that the cluster lacks. */
@@ -152,8 +155,10 @@ export class ChangedRows {
     const isRecent = ({ recordedAt }: RecordedEvent): boolean =>
       new Date(recordedAt).getTime() >= earliest - DAY_MS;
     let cursor: string | undefined;
+    this.#runningReads++;
     do {
-      const limit = cursor === undefined ? FIRST_PAGE_EVENTS : PAGE_MAX;
+      const share = Math.min(PAGE_MAX, Math.ceil(SHARED_EVENTS / this.#runningReads));
+      const limit = cursor === undefined ? FIRST_PAGE_EVENTS : share;
       const page = await this.#client.events(key, { order: "newest", limit, cursor });
       for (const { event, by, at, label } of page.events) {
         const time = new Date(at).getTime();
@@ -164,5 +169,6 @@ export class ChangedRows {
       }
       cursor = page.events.every(isRecent) ? page.cursor : undefined;
     } while (cursor !== undefined);
+    this.#runningReads--;
   }
 }
