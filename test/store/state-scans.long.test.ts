@@ -113,11 +113,9 @@ describe("a scan (a sum, search or listing over many counters in state.db)", () 
       { kind: "sum", prefix: "a", depth: 1, limit: 10 },
     ]);
     expect(index).toBe(1);
-    const [one, two, b] = [
-      { key: "a:1", value: 1n, revision: 1 },
-      { key: "a:2", value: 5n, revision: 2 },
-      { key: "b", value: 1n, revision: 3 },
-    ];
+    const one = { key: "a:1", value: 1n, revision: 1 };
+    const two = { key: "a:2", value: 5n, revision: 2 };
+    const b = { key: "b", value: 1n, revision: 3 };
     const total = { prefix: "a", sum: 6n, counters: 2 };
     expect(answers).toEqual<QueryAnswer[]>([
       { kind: "get", row: b },
@@ -224,7 +222,8 @@ describe("a scan (a sum, search or listing over many counters in state.db)", () 
   it("over 5,000 counters returns exact sums and values above 2^62, and the counters' expiry times", async () => {
     const log = new LogMaker(4);
     const state = await open();
-    const [huge, at] = [2n ** 62n + 1n, 4_000_000_000_000];
+    const huge = 2n ** 62n + 1n;
+    const at = 4_000_000_000_000;
     const expiring = { kind: "add", key: "k0004000", by: 5n, expiry: { at } } as const;
     await state.apply(
       [log.adds("k", 0, 5_000), log.commands([run("k0000200", huge), run("j"), run("l")])],

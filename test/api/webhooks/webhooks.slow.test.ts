@@ -113,7 +113,8 @@ it("a webhook receives only billing periods that end after its start time, which
   const { warnings } = await client.webhooks.add(url, { name: "unused", from: toSkip });
   expect(warnings?.map(({ code }) => code)).toEqual(["PERIODS_NEVER_CLOSE"]);
   await client.webhooks.remove("unused");
-  const [now, earlier] = [await add({ from: toSkip }), await add({ name: "earlier", from: toGet })];
+  const now = await add({ from: toSkip });
+  const earlier = await add({ name: "earlier", from: toGet });
   await pass("05-05");
   await until(() => now.accepted.length >= 1 && earlier.fields("period.closed", "key").length === 2);
   expect(now.accepted.map(({ data }) => data["subject"])).toEqual(["april"]);
@@ -171,7 +172,8 @@ it("a closed billing period that a webhook's receiver was refusing is still deli
 
 it("a webhook gets no new messages while 32 failed ones await a retry, and gets all of them once its receiver recovers", async () => {
   const { add, use, pass, status } = await start();
-  const [failing, other] = [await add(), await add({ name: "other" })];
+  const failing = await add();
+  const other = await add({ name: "other" });
   failing.respond = () => 400;
   for (let subject = 0; subject < PARKED_MAX + 5; subject++) await use(`s${subject}`, 1);
   await pass("04-05");
@@ -185,7 +187,8 @@ it("a webhook gets no new messages while 32 failed ones await a retry, and gets 
 
 it("a webhook's messages are delivered while another webhook's receiver never responds", async () => {
   const { add, use } = await start();
-  const [silent, other] = [await add(), await add({ name: "other" })];
+  const silent = await add();
+  const other = await add({ name: "other" });
   silent.respond = () => undefined;
   for (const subject of ["a", "b"]) await use(subject, 90);
   await until(() => other.accepted.length === 2 && silent.attempts.length > 0);
@@ -278,7 +281,8 @@ it('a webhook that is added with a past start time receives a "gap" message if u
 
 it("webhook delivery counts a receiver's redirect as a failure without following it, and closes a response that never ends", async () => {
   const { add, use, status } = await start();
-  const [receiver, elsewhere] = [await add(), await Receiver.start()];
+  const receiver = await add();
+  const elsewhere = await Receiver.start();
   elsewhere.secret = receiver.secret;
   let isClosed = false;
   receiver.respond = ({ data }, response) => {
@@ -378,7 +382,8 @@ it.for(["update", "retry"])(
   "a webhook's failed and queued messages are sent at once after a webhook %s, although the receiver asked to wait an hour",
   async (command) => {
     const { client, add, use, pass, status } = await start({}, 100);
-    const [first, second] = [await add(), await Receiver.start()];
+    const first = await add();
+    const second = await Receiver.start();
     second.secret = first.secret;
     first.respond = ({ data }, response) => {
       if (data["subject"] === "c") response.setHeader("retry-after", "3600");
@@ -469,11 +474,10 @@ it("a secret rotation neither undoes a concurrent update nor restores a concurre
 
 it("a password in a webhook's URL is masked in API responses, and is sent to the receiver as Basic authentication", async () => {
   const { client, use, status } = await start();
-  const [{ webhooks }, receiver] = [client, await Receiver.start()];
-  const [url, hidden] = [
-    receiver.url.replace("//", "//shop:sesame@"),
-    receiver.url.replace("//", "//shop:***@"),
-  ];
+  const { webhooks } = client;
+  const receiver = await Receiver.start();
+  const url = receiver.url.replace("//", "//shop:sesame@");
+  const hidden = receiver.url.replace("//", "//shop:***@");
   const added = await webhooks.add(url);
   receiver.secret = added.secret;
   const others = await Promise.all([
@@ -497,7 +501,8 @@ it.for([0, 5_000])(
     const { client, service } = cluster;
     await client.policies.put("tokens", { max: 100, per: "month", lateEvents: "3d" });
     await client.webhooks.add((await Receiver.start()).url);
-    const [clock, end] = [() => service.time, service.time + 200_000];
+    const clock = () => service.time;
+    const end = service.time + 200_000;
     const steps = new Delivery((await readStored(cluster)).webhook, {
       tickMs: 1_000,
       monotonic: clock,
@@ -563,7 +568,8 @@ const ACTIVE = { code: "SUBJECT_ACTIVE" };
 
 it("an erasure is refused until every webhook has delivered the subject's closed period, and then still needs invoicedTo", async () => {
   const { cluster, client, add, use, pass, status } = await start();
-  const [prompt, broken] = [await add(), await add({ name: "broken" })];
+  const prompt = await add();
+  const broken = await add({ name: "broken" });
   broken.respond = ({ data }) => (data["subject"] === "a" ? 500 : 204);
   await Promise.all([use("a", 1), use("b", 1)]);
   await pass("04-05");

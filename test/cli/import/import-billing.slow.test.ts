@@ -194,7 +194,8 @@ describe("raftally import --usage", () => {
   });
 
   it("counts only the new rows if a file without event IDs is imported again with more rows, in another order", async () => {
-    const [a, b] = ["ada,2030-01-05,1\n", "ada,2030-01-06,10\n"];
+    const a = "ada,2030-01-05,1\n";
+    const b = "ada,2030-01-06,10\n";
     await usage(PLAIN + a + a + b);
     const { out } = await usage(PLAIN + b + a + b + a + a, "--json");
     expect(JSON.parse(out)).toMatchObject({ rows: 5, imported: 2, skipped: { existing: 3 } });
@@ -443,7 +444,8 @@ describe("raftally import --usage", () => {
     );
 
     it("fails instead of counting twice if a rerun omits the --id-column of the first import", async () => {
-      const [head, old] = [`line_id,invoice_id,${PLAIN}`, "x,a,ada,2030-01-05,6"];
+      const head = `line_id,invoice_id,${PLAIN}`;
+      const old = "x,a,ada,2030-01-05,6";
       await usage(head + old, "--id-column invoice_id");
       const longer = `${head}${"y".repeat(2_000)},b,ada,2030-01-06,1\n${old}`;
       const error = expect.stringContaining("--id-column invoice_id");
@@ -805,7 +807,8 @@ it("import --subjects succeeds with a token that has only the customers permissi
   const staff = await client.createToken("staff", { customers: [""] });
   const meter = await client.createToken("meter", { count: ["llm:"], read: ["llm:"] });
   await client.setAccess({});
-  const [plans, events] = ["subject,plan\nada,team", `${PLAIN}ada,2030-01-05,1`];
+  const plans = "subject,plan\nada,team";
+  const events = `${PLAIN}ada,2030-01-05,1`;
   expect((await subjects(plans, `--token ${meter.token}`)).exitCode).not.toBe(0);
   expect((await usage(events, `--token ${staff.token}`)).exitCode).not.toBe(0);
   expect(await subjects(plans, `--token ${staff.token}`)).toMatchObject({ exitCode: 0 });

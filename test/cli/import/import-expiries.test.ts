@@ -146,7 +146,8 @@ describe("an imported date with an English month name", () => {
     const zone = "Europe/Berlin";
     fc.assert(
       fc.property(instant, fc.constantFrom(...formats), (at, format) => {
-        const [named, numeric] = [format.format(at), new Date(at).toISOString().slice(0, 19)];
+        const named = format.format(at);
+        const numeric = new Date(at).toISOString().slice(0, 19);
         expect(parseExpiry(named, "", { zone })).toEqual(parseExpiry(numeric, "", { zone }));
         expect(parseTime(named, zone, undefined)).toEqual(parseTime(numeric, zone, undefined));
         expect(read(named)).toBeMessage("expiry: no zone");
