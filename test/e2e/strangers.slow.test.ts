@@ -18,7 +18,7 @@ const READER_STATUSES: Readonly<Record<number, string>> = {
   200: `readPolicy listPolicies readSubject listOverrides readPlan listPlans readSubjectLimits findSubjects listRefusals
     readLimitActivity listUsage listGrants listNotices readCounter listCounters sumCounters queryCounters listHolds
     listEvents readHistory rankKeys watchCounters readCluster listMembers watchCluster listSmallValues readPermissions
-    readData readItemCount queryLabels listChanges readWriteOff readMetrics`,
+    readData readItemCount queryLabels listChanges readWriteOff readMetrics runSubjectCalls`,
   403: `incrementCounter setCounter expireCounter confirmHold releaseHold resizeHold deleteCounter allocateNumbers
     writeBatch runCalls openSession checkLimit putPolicy patchPolicy deletePolicy applyPolicyExpiry putOverride
     patchOverride listBlocked resetSubject deleteOverride putPlan deletePlan assignPlan eraseSubject recordUsage putGrant voidGrant

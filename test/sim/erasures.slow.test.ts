@@ -38,7 +38,7 @@ describe("the checker of erasures", () => {
   });
 });
 
-const SEEDS = [253, 254];
+const SEEDS = [252, 253, 254];
 
 /** An erasure needs a long chain of successful requests, so the faults are few. */
 const PROFILE = {

@@ -102,7 +102,11 @@ describe("with authentication required, the route", () => {
       const headers = { ...rest, "Content-Type": "application/json" };
       const anonymous = await send(bench, { ...sent, headers, body: "{" });
       const reader = await send(bench, { ...sent, headers: { ...headers, ...bearer("read") }, body: "{" });
-      expect([anonymous.status, reader.status]).toEqual([401, 403]);
+      // Every token may send subject calls, of which each needs its own permission.
+      expect([anonymous.status, reader.status]).toEqual([
+        401,
+        operation.id === "runSubjectCalls" ? 400 : 403,
+      ]);
     },
   );
 });
