@@ -48,6 +48,9 @@ interface MaxChange {
   since: number;
 }
 
+/** The search for a period's highest allowance considers this many of the latest changes of plan. */
+const SEARCHED_CHANGES = 16;
+
 export class MaxHistory {
   #changes: MaxChange[] = [];
   readonly #plans: NaivePlans;
@@ -87,10 +90,30 @@ export class MaxHistory {
     return find(subject) ?? find(plan) ?? find() ?? 0n;
   }
 
-  /** The highest limit from the ms `first` to the ms `last`. */
-  highest(subject: string, first: number, last: number, end?: number): bigint {
-    const times = [first, ...this.#times(subject)].filter((time) => first <= time && time < last);
-    return [...times, last].map((time) => this.maxAt(subject, time, end)).reduce(most);
+  /**
+   * The highest limit from the ms `first` to the ms `last`.
+   * @param searchedUntil - only the latest changes of plan up to this ms count, and the edits of their plans.
+   */
+  highest(subject: string, first: number, last: number, end?: number, searchedUntil?: number): bigint {
+    const all =
+      searchedUntil === undefined
+        ? [last, ...this.#times(subject)]
+        : this.#searchedTimes(subject, first, last, searchedUntil);
+    const times = [first, ...all.filter((time) => first <= time && time <= last)];
+    return times.map((time) => this.maxAt(subject, time, end)).reduce(most);
+  }
+
+  #searchedTimes(subject: string, first: number, last: number, until: number): number[] {
+    const timeline = this.#plans.timeline(subject);
+    const changes = timeline.filter(
+      ({ since, plan }, at) => first < since && since <= until && plan !== timeline[at - 1]?.plan,
+    );
+    if (changes.length <= SEARCHED_CHANGES) return [last, ...this.#times(subject)];
+    const searched = changes.slice(-SEARCHED_CHANGES);
+    const plans = [timeline.findLast(({ since }) => since <= first), ...searched].map((phase) => phase?.plan);
+    const owners = [undefined, subject, ...plans];
+    const edits = this.#changes.filter((change) => owners.includes(change.subject));
+    return [...searched, ...edits].map(({ since }) => since);
   }
 
   /** Each different limit from the ms `first` to the ms `last`. */
