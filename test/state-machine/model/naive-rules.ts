@@ -95,20 +95,21 @@ export class MaxHistory {
    * @param searchedUntil - only the latest changes of plan up to this ms count, and the edits of their plans.
    */
   highest(subject: string, first: number, last: number, end?: number, searchedUntil?: number): bigint {
-    const all =
-      searchedUntil === undefined
-        ? [last, ...this.#times(subject)]
-        : this.#searchedTimes(subject, first, last, searchedUntil);
-    const times = [first, ...all.filter((time) => first <= time && time <= last)];
-    return times.map((time) => this.maxAt(subject, time, end)).reduce(most);
+    const searched =
+      searchedUntil === undefined ? undefined : this.#searchedTimes(subject, first, searchedUntil);
+    const times = [first, ...(searched ?? this.#times(subject))].filter(
+      (time) => first <= time && time <= last,
+    );
+    return [...times, searched ? first : last].map((time) => this.maxAt(subject, time, end)).reduce(most);
   }
 
-  #searchedTimes(subject: string, first: number, last: number, until: number): number[] {
+  /** Returns undefined if the search leaves out no change. */
+  #searchedTimes(subject: string, first: number, until: number): number[] | undefined {
     const timeline = this.#plans.timeline(subject);
     const changes = timeline.filter(
       ({ since, plan }, at) => first < since && since <= until && plan !== timeline[at - 1]?.plan,
     );
-    if (changes.length <= SEARCHED_CHANGES) return [last, ...this.#times(subject)];
+    if (changes.length <= SEARCHED_CHANGES) return undefined;
     const searched = changes.slice(-SEARCHED_CHANGES);
     const plans = [timeline.findLast(({ since }) => since <= first), ...searched].map((phase) => phase?.plan);
     const owners = [undefined, subject, ...plans];
