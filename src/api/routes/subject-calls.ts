@@ -27,7 +27,7 @@ const EXAMPLE = {
   ],
 };
 
-/** These calls are not part of `/v1/calls`, because a proxy may open that route to clients that must not reach subjects. */
+/** Subject calls are not part of `/v1/calls`, because a proxy may open that route to clients that must not reach subjects. */
 export const runSubjectCalls = route({
   method: "POST",
   path: "/v1/subject-calls",
