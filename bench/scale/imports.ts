@@ -141,7 +141,9 @@ async function measure(commit: string | undefined): Promise<Measured[]> {
           (most, { isAllowed, ms }) => Math.max(most, isAllowed ? ms : Infinity),
           0,
         );
-        measured.push({ name, rate, waitMs });
+        const run = { name, rate, waitMs };
+        measured.push(run);
+        process.stderr.write(`${commit ?? "working tree"}, ${name}: ${summarize([run])}\n`);
       }
     } finally {
       await probe.stop();
