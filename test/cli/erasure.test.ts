@@ -165,6 +165,74 @@ describe("raftally erase", () => {
     expect(await listKeys()).toHaveLength(2);
   });
 
+  describe("with a token's rate limit", () => {
+    const names = Array.from({ length: 60 }, (_, n) => `s${n}`);
+    const line = `erase ${names.join(" ")} --force --yes --json`;
+    const tooMany = () => refusal("TOO_MANY_REQUESTS", { "retry-after": "3600" });
+
+    beforeEach(async () => {
+      for (const name of names) await record(name);
+    });
+
+    it.each([
+      ["previews", (sent: string) => sent.includes("dryRun")],
+      ["erasures", isErasure],
+    ])("falls back to eight subjects at a time if more %s are refused", async (_, isLimited) => {
+      let running = 0;
+      let refused = 0;
+      cluster.intercept = async (sent, send) => {
+        if (!isLimited(sent)) return send();
+        if (running >= 8) {
+          refused++;
+          return tooMany();
+        }
+        running++;
+        await setImmediate();
+        return send().finally(() => running--);
+      };
+      const { exitCode, out } = await run(line);
+      expect(refused).toBeGreaterThan(0);
+      expect([exitCode, ...parseLines(out)]).toMatchObject([
+        0,
+        ...names.map(() => ({ status: "erased", policies: [{ counters: 1 }] })),
+      ]);
+      expect(await listKeys()).toHaveLength(2);
+    });
+
+    it("reports the previewed data of a subject that was partly erased before the limit was reached", async () => {
+      await cluster.client.policies.put("api", { max: 1, window: "1d" });
+      await run("limit api s0");
+      const preview = await cluster.client.subjects.erase("s0", { dryRun: true, force: true });
+      let attempts = 0;
+      cluster.intercept = async (sent, send) => {
+        if (!isErasure(sent) || !sent.includes("/s0?") || ++attempts > 2) return send();
+        if (attempts === 2) return tooMany();
+        await cluster.client.policies.delete("api");
+        return Response.json({ ...preview, done: false });
+      };
+      expect(parseLines((await run(line)).out).at(-1)).toMatchObject({
+        subject: "s0",
+        status: "erased",
+        policies: preview.policies,
+      });
+    });
+
+    it("stops if the limit also refuses the repeated subject, and names only that subject", async () => {
+      let isFirst = true;
+      cluster.intercept = async (sent, send) => {
+        if (!isErasure(sent)) return send();
+        const isRefused = isFirst || sent.includes("/s3?");
+        isFirst = false;
+        return isRefused ? tooMany() : send();
+      };
+      expect(await run(line.replace(" --json", ""))).toMatchObject({
+        exitCode: 1,
+        error: expect.stringContaining('stopped at "s3", whose'),
+      });
+      expect((await listKeys()).map((key) => key.split(":")[1])).toEqual(["acme", "globex", "s3"]);
+    });
+  });
+
   it("prints no control character of a subject", async () => {
     const subject = "a\u001b[2J\u009b\u202e";
     await record(subject);

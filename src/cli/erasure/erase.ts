@@ -82,21 +82,23 @@ async function eraseAll(
   terminal: Terminal,
 ): Promise<number> {
   const missing = new Set<string>();
-  const interrupted: string[] = [];
+  const interrupted = new Set<string>();
   let erased = 0;
   const eraseOne = async ([subject, preview]: readonly [string, Erasure]): Promise<void> => {
     const name = printable(`"${subject}"`);
     const onProgress = json ? undefined : (): void => terminal.error(`still erasing ${name}`);
     try {
       const result = await subjects.erase(subject, { force, invoicedTo, reason, onProgress });
-      // A request whose response was lost may have removed data, which the preview has counted.
-      const found = result.changed && !result.incomplete ? result : { ...preview, missing: result.missing };
+      // An interrupted attempt, or a request whose response was lost, may have removed data, which the preview has counted.
+      const isWhole = result.changed && !result.incomplete && !interrupted.has(name);
+      const found = isWhole ? result : { ...preview, missing: result.missing };
+      interrupted.delete(name);
       for (const id of found.missing) missing.add(id);
       erased++;
       terminal.out(json ? JSON.stringify({ subject, status: "erased", ...found }) : `erased ${name}`);
     } catch (error) {
       if (!(error instanceof Refused && error.code === "SUBJECT_ACTIVE")) {
-        interrupted.push(name);
+        interrupted.add(name);
         throw error;
       }
       const detail = withFlags(error.message);
@@ -107,8 +109,9 @@ async function eraseAll(
   try {
     await pace.forEach(erasable, eraseOne);
   } catch (error) {
-    const others = interrupted.length > 1 ? ` and ${countOf(interrupted.length - 1, "other subject")}` : "";
-    const what = `The command stopped at ${interrupted[0]}${others}, whose data may be partly erased.`;
+    const [first] = interrupted;
+    const others = interrupted.size > 1 ? ` and ${countOf(interrupted.size - 1, "other subject")}` : "";
+    const what = `The command stopped at ${first}${others}, whose data may be partly erased.`;
     throw explainInterruption(what, error);
   } finally {
     if (!json && missing.size > 0)
