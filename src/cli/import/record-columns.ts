@@ -16,6 +16,7 @@ import type { RecordRow, Records } from "./records.ts";
 import type { Values } from "./run.ts";
 
 const START = /^(?:subscription )?(?:start|started|subscribed) ?(?:at|on|date)?(?: utc)?$/;
+export const MODEL: RegExp = /^model(?: name| id)?$/;
 
 /** The first pattern that matches a column decides. Each role has the option `--ROLE-column`. */
 export const NAMES = {
@@ -30,7 +31,7 @@ export const NAMES = {
   ],
   value: [new RegExp(`^(?:by|value|amount|quantity|qty|count|usage|used)$|(?:^| )(?:${UNITS.join("|")})$`)],
   id: [/^(?:event ?id|identifier|idempotency ?key|transaction ?id)$/, /^(?:id|uuid|request ?id|event)$/],
-  label: [/^label$/, /^model(?: name| id)?$/],
+  label: [/^label$/, MODEL],
   plan: [/^(?:plan|tier)(?: ?(?:name|code|id))?$/],
   anchor: [/^(?:billing (?:cycle )?)?anchor(?: date)?(?: utc)?$/, START],
   start: [START],

@@ -3,7 +3,7 @@
 import { type Column, UNITS, words } from "./columns.ts";
 import { ImportError } from "./findings.ts";
 import type { Layout } from "./layout.ts";
-import { findNamed, fitsRole, NAMES } from "./record-columns.ts";
+import { findNamed, fitsRole, MODEL, NAMES } from "./record-columns.ts";
 import { readRecords } from "./records.ts";
 import type { Run, Values } from "./run.ts";
 
@@ -16,11 +16,11 @@ function has(columns: Named, role: keyof typeof NAMES): boolean {
   return findNamed(columns, NAMES[role]).length > 0;
 }
 
-function hasUnit(columns: Named): boolean {
+function hasUnit(columns: Named, units: readonly string[] = UNITS): boolean {
   return columns.some(({ name }) =>
     words(name)
       .split(" ")
-      .some((word) => UNITS.includes(word)),
+      .some((word) => units.includes(word)),
   );
 }
 
@@ -46,13 +46,14 @@ export async function suggestUsage(error: unknown, { source, values }: Run): Pro
 }
 
 /**
- * Stops at a log of LLM requests whose `id` has been taken for the key. The model is required, because a table of accounts can
- * have an ID, a date and credits too.
+ * Stops at a log of LLM requests whose `id` has been taken for the key. Both a model and tokens are required, because a table of
+ * API keys or products can have an ID, a date, a label or a model, and a count too.
  */
 export function refuseRequestIds(layout: Layout, values: Values): void {
   const { key, value, ignored } = layout.columns();
   const others = ignored.map((name) => ({ name }));
-  const isLog = has(others, "time") && has(others, "label") && hasUnit([{ name: value }]);
+  const hasModel = findNamed(others, [MODEL]).length > 0;
+  const isLog = has(others, "time") && hasModel && hasUnit([{ name: value }], ["tokens"]);
   if (!isLog || !has([{ name: key }], "id") || wantsCounters(values)) return;
   throw new ImportError(IS_LOG, `${USE_USAGE}, or --counters to import a counter for each ID`);
 }

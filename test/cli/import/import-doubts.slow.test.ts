@@ -233,6 +233,14 @@ describe("an import of counters", () => {
     expect(await counters()).toEqual({ r1: 4, large: 4 });
   });
 
+  it.each(["id,label,created_at,requests", "id,label,created_at,tokens", "id,model,date,units"])(
+    "imports a table with the columns %s as counters",
+    async (header) => {
+      await run(`${header}\nk1,staging,2030-01-05,4`);
+      expect(await counters()).toEqual({ k1: 4 });
+    },
+  );
+
   it("does not name --usage for stock with a date", async () => {
     expect(await expectStop("sku,name,date,quantity\nc1,cup,2030-01-05,4", "", "--key-column")).not.toContain(
       "--usage",
