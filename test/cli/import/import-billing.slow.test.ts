@@ -383,6 +383,17 @@ describe("raftally import --usage", () => {
       expect([(await usage(typed(40), "--where type=output")).exitCode, await billed()]).toEqual([1, 130]);
     });
 
+    it("names --where if another selection of the same file has recorded the value", async () => {
+      const regions = "tenant,date,units,region\nada,2030-01-05,100,eu\nada,2030-01-05,30,us";
+      await usage(regions, "--where region=eu");
+      expect(await usage(regions, "--where region=us")).toMatchObject({
+        exitCode: 1,
+        error: expect.stringMatching(/ 100 .*--where selects.* 30 .*--id-column none/s),
+      });
+      await usage(regions, "--where region=us --id-column none");
+      expect(await billed()).toBe(130);
+    });
+
     it("finds the old total in any of the file's periods, behind many later events and after a reset", async () => {
       const months = (units: number): string =>
         `${PLAIN}ada,2029-11-05,1\nada,2030-01-05,${units}\nada,2029-12-05,1`;
