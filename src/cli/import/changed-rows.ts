@@ -44,12 +44,14 @@ export interface UsageFile {
 const toSlot = (subject: string, at: number, label = ""): string => `${subject}\n${at}\n${label}`;
 const isRefund = ({ by }: StoredRow): boolean => by < 0n;
 const sum = (rows: readonly StoredRow[]): bigint => rows.reduce((total, { by }) => total + by, 0n);
+const contains = (period: OpenPeriod | undefined, at: number): boolean =>
+  period !== undefined && period.from <= at && at < period.until;
 
 export class ChangedRows {
   readonly #client: RaftallyClient;
   readonly #file: UsageFile;
   readonly #concurrency = new Concurrency();
-  /** The period of each subject's latest row. */
+  /** The period that was last found for each subject. */
   readonly #periods: Map<string, OpenPeriod>;
   readonly #readKeys = new Set<string>();
   #runningReads = 0;
@@ -118,23 +120,31 @@ export class ChangedRows {
     }
   }
 
-  /** Reads the periods of these rows, unless they have been read. Each round finds one more period of each subject. */
+  /** Reads the periods of these rows, unless they have been read. Each round asks for one row of each likely period. */
   async #readPeriods(batch: readonly ImportedEvent[]): Promise<void> {
-    const isUnknown = (row: ImportedEvent): boolean => this.#findPeriod(row) === undefined;
+    let unknown = batch.filter((row) => this.#findPeriod(row) === undefined);
     await this.#readCounters(batch.map((row) => ({ subject: row.subject, period: this.#findPeriod(row) })));
-    let unknown = batch.filter(isUnknown);
     while (unknown.length > 0) {
-      const asked = new Map(unknown.map((row) => [row.subject, row]));
-      const rows = [...asked.values()];
-      const periods = await findOpenPeriods(this.#client, this.#file.policy, rows);
-      await this.#readCounters(rows.map(({ subject }, index) => ({ subject, period: periods[index] })));
-      unknown = unknown.filter((row) => row.at !== asked.get(row.subject)?.at && isUnknown(row));
+      const groups = [...groupBy(unknown, (row) => this.#guessPeriod(row)).values()];
+      const asked = groups.flatMap((rows) => rows.slice(0, 1));
+      const periods = await findOpenPeriods(this.#client, this.#file.policy, asked);
+      await this.#readCounters(asked.map(({ subject }, index) => ({ subject, period: periods[index] })));
+      unknown = groups.flatMap((rows, index) =>
+        rows.filter(({ at }) => at !== asked[index]?.at && !contains(periods[index], at)),
+      );
     }
   }
 
   #findPeriod({ subject, at }: ImportedEvent): OpenPeriod | undefined {
     const period = this.#periods.get(subject);
-    return period !== undefined && period.from <= at && at < period.until ? period : undefined;
+    return contains(period, at) ? period : undefined;
+  }
+
+  /** Assumes that all periods of a subject have the length of its known one. A wrong guess only costs another round. */
+  #guessPeriod({ subject, at }: ImportedEvent): string {
+    const known = this.#periods.get(subject);
+    if (known === undefined || known.until === known.from) return subject;
+    return `${subject}\n${Math.floor((at - known.from) / (known.until - known.from))}`;
   }
 
   async #readCounters(found: readonly { subject: string; period: OpenPeriod | undefined }[]): Promise<void> {

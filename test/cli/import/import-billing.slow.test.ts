@@ -3,6 +3,7 @@
 import { hash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setImmediate } from "node:timers/promises";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { RaftallyClient } from "../../../src/client/index.ts";
 import { OPERATOR } from "../../api/kits/kit.ts";
@@ -392,6 +393,39 @@ describe("raftally import --usage", () => {
       });
       await usage(regions, "--where region=us --id-column none");
       expect(await billed()).toBe(130);
+    });
+
+    it("finds a changed total in each of two months that fit into the length of the first month", async () => {
+      const months = (february: number, march: number): string =>
+        `${PLAIN}ada,2030-01-05,1\nada,2030-02-05,${february}\nada,2030-03-02,${march}`;
+      await usage(months(10, 100));
+      for (const changed of [months(20, 100), months(10, 200)])
+        expect((await usage(changed)).exitCode).toBe(1);
+      expect(Object.values(await counters())).toEqual([1, 10, 100]);
+    });
+
+    it("reads the hourly periods of a subject concurrently, and finds a changed total among them", async () => {
+      await client.policies.put("hourly", { max: 10, per: "hour" });
+      const hours = (changedHour?: number): string =>
+        PLAIN +
+        Array.from(
+          { length: 14 },
+          (_, hour) => `ada,2030-01-05T${10 + hour}:00:00Z,${hour === changedHour ? 2 : 1}`,
+        ).join("\n");
+      await run(hours(), "--usage hourly");
+      let reads = 0;
+      let peak = 0;
+      cluster.intercept = async (line, send) => {
+        if (!line.includes("/events")) return send();
+        peak = Math.max(peak, ++reads);
+        await setImmediate();
+        return send().finally(() => reads--);
+      };
+      expect(await run(hours(7), "--usage hourly")).toMatchObject({
+        exitCode: 1,
+        error: expect.stringContaining("Line 9"),
+      });
+      expect(peak).toBe(13);
     });
 
     it("finds the old total in any of the file's periods, behind many later events and after a reset", async () => {
