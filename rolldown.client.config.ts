@@ -30,7 +30,7 @@ function manifest(): object {
     repository,
     // This makes the declarations CommonJS, which both kinds of module can import.
     type: "commonjs",
-    engines: { node: ">=20.4" },
+    engines: { node: ">=26" },
     sideEffects: false,
     main: "./index.cjs",
     types: "./types/client/index.d.ts",

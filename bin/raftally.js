@@ -6,7 +6,7 @@ import module from "node:module";
 import { dirname, join, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const NEEDED = [22, 18];
+const NEEDED = [26, 1];
 // A copy of the flags in src/base/node-flags.ts. They cannot go in the shebang line: BusyBox's env has no -S, and npm
 // on Windows generates raftally.cmd from that line.
 const FLAGS = ["--max-semi-space-size=8"];
@@ -30,15 +30,10 @@ function hasDependencies() {
   return folders.some((folder) => existsSync(join(folder, "better-sqlite3")));
 }
 
-if (!installed && !hasDependencies()) {
+if (!recent) {
+  refuse(`needs Node.js ${NEEDED.join(".")} or newer, but this is ${process.versions.node}.`);
+} else if (!installed && !hasDependencies()) {
   refuse("needs its dependencies: in the project directory, run npm install first.");
-} else if (!recent) {
-  const needed = `needs Node.js ${NEEDED.join(".")} or newer, but this is ${process.versions.node}`;
-  const advice =
-    !installed && existsSync(join(root, "node_modules", "node", "bin", "node"))
-      ? "in the project directory, run npm start or npx raftally, which use a supported version."
-      : "install Node.js 24.";
-  refuse(`${needed}: ${advice}`);
 } else if (installed && !existsSync(join(root, "dist", "main.js"))) {
   refuse("was installed from source but not built: reinstall it with --ignore-scripts=false.");
 } else {

@@ -2,7 +2,7 @@
  * Builds the package when npm installs it from a git URL, where npm runs `prepare` but not `prepack`. npm also runs this
  * file after every `npm ci` and `npm install` without arguments, so the package and the Dockerfile's stages include it.
  *
- * Plain JavaScript, because Node.js 20 cannot run TypeScript, and no version strips types inside node_modules.
+ * Plain JavaScript, because Node.js does not strip types inside node_modules.
  */
 
 import { execSync } from "node:child_process";

@@ -28,7 +28,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
@@ -54,7 +54,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci --no-fund --no-audit
       # As root, for the killers that mount a tmpfs.
       - run: sudo env "PATH=$PATH" npm run mutants -- --shard ${{ matrix.shard }}/${{ strategy.job-total }}

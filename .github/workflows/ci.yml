@@ -32,7 +32,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
           cache: npm
       - uses: mamba-org/setup-micromamba@v3
         with:
@@ -41,21 +41,6 @@ jobs:
       - run: sudo env "PATH=$PATH" .ci/run --shard "$SHARD"
         env:
           SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
-
-  # Node.js 20 only has to run npm, which installs the locked Node.js.
-  node-20:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 10
-    steps:
-      - uses: actions/checkout@v6
-        with:
-          persist-credentials: false
-      - uses: actions/setup-node@v6
-        with:
-          node-version: 20
-          cache: npm
-      - run: npm ci --no-fund --no-audit
-      - run: .ci/start
 
   macos:
     runs-on: macos-15
@@ -68,7 +53,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
           cache: npm
       - run: npm install --no-fund --no-audit
       - run: .ci/start
@@ -87,22 +72,10 @@ jobs:
           # Some quick tests check out released commits.
           fetch-depth: 0
       - uses: actions/setup-node@v6
-        id: node
         with:
           node-version: latest
           cache: npm
       - run: npm ci --no-fund --no-audit
-      # npm puts node_modules/.bin first on the PATH of its scripts.
-      - name: Bypass the locked Node.js
-        env:
-          NEWEST: ${{ steps.node.outputs.node-version }}
-        run: |
-          locked=$(node_modules/.bin/node --version)
-          rm node_modules/.bin/node
-          used=$(npm exec --call 'node --version')
-          echo "locked: $locked, newest: $NEWEST, used: $used"
-          test "$used" = "$NEWEST"
-          test "${used%%.*}" != "${locked%%.*}"
       - run: .ci/start
       - run: npm test
       - run: npm run sim -- --seeds 10

@@ -25,7 +25,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       - name: Check that the tag names the version
         run: |
           version=$(node -p 'require("./package.json").version')
@@ -107,8 +107,7 @@ jobs:
     steps:
       - uses: actions/setup-node@v6
         with:
-          # Trusted publishing needs npm 11.5.1, which early versions of Node.js 24 lack.
-          node-version: ^24.24.0
+          node-version: 26
           registry-url: https://registry.npmjs.org
       - uses: actions/download-artifact@v7
         with:

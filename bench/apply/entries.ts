@@ -97,7 +97,7 @@ export class IncrementLog {
   /** The next entries, with at least this many increments. The log creates every counter, then picks them at random. */
   next(increments: number): readonly Entry[] {
     const entries: Entry[] = [];
-    for (const end = this.#increments + increments; this.#increments < end; ) {
+    for (const end = this.#increments + increments; this.#increments < end;) {
       const first = this.#increments;
       const setup = first === 0 ? (SETUP[this.#kind] ?? []) : [];
       const commands = this.#kind === "lists" ? [this.#usage(LIST_EVENTS)] : this.#items();

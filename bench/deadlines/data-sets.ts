@@ -25,15 +25,7 @@ import {
 } from "./rows.ts";
 
 export type DataSet =
-  | "counters"
-  | "holds"
-  | "plans"
-  | "once"
-  | "quotas"
-  | "customers"
-  | "logins"
-  | "jobs"
-  | "all";
+  "counters" | "holds" | "plans" | "once" | "quotas" | "customers" | "logins" | "jobs" | "all";
 
 const CONTENTS: Readonly<Record<DataSet, readonly Fill[]>> = {
   counters: [fillCounters],

@@ -15,7 +15,7 @@ export async function waitForIdleDisk(directory: string): Promise<void> {
   const file = await open(path, "w");
   const deadline = performance.now() + WAIT_MS_MAX;
   try {
-    for (let slowAt = performance.now(); performance.now() < Math.min(deadline, slowAt + QUIET_MS); ) {
+    for (let slowAt = performance.now(); performance.now() < Math.min(deadline, slowAt + QUIET_MS);) {
       const began = performance.now();
       await file.write("x", 0);
       await file.datasync();

@@ -47,7 +47,7 @@ function paced(request: () => { readonly path: string; readonly body: string }):
       return statusCode === 200 ? 1 : 0;
     };
     const sent: Promise<number>[] = [];
-    for (const beganMs = performance.now(); sent.length < SECONDS * PACE.perSecond; ) {
+    for (const beganMs = performance.now(); sent.length < SECONDS * PACE.perSecond;) {
       const due = Math.min(SECONDS, (performance.now() - beganMs) / 1_000) * PACE.perSecond;
       while (sent.length < due) sent.push(send().catch(() => 0));
       await sleep(PACE.intervalMs, undefined, { signal });

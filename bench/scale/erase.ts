@@ -93,7 +93,7 @@ async function measure(name: string, cluster: ProcessCluster, probe: Checks): Pr
 async function countNotices(cluster: ProcessCluster): Promise<number> {
   const client = cluster.client(0, PATIENT);
   let count = 0;
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const page = await client.notices.page({ cursor, limit: PAGE_MAX });
     if (page.notices.length === 0) return count;
     count += page.notices.length;

@@ -60,7 +60,7 @@ async function fill(client: RaftallyClient): Promise<void> {
 /** Returns rows per second, and starts the list again at its end. */
 async function readRows(list: () => AsyncIterable<unknown>, expected: number): Promise<number> {
   const beganMs = performance.now();
-  for (let rows = 0; ; ) {
+  for (let rows = 0; ;) {
     let found = 0;
     for await (const _ of list()) {
       const tookMs = performance.now() - beganMs;

@@ -104,11 +104,11 @@ export function judgeAvailability(
   }));
   const audit = counters === undefined ? { excused: [], violations: [] } : auditCounters(all, counters);
   const judged = all.filter(({ hasGivenUp }) => hasGivenUp !== true);
-  const excuses = groupBy(
+  const excuses = Map.groupBy(
     judged.flatMap(({ excuse }) => (excuse === undefined ? [] : [EXCUSES[excuse]])),
     (text) => text,
   );
-  const idle = [...groupBy(judged, ({ caller }) => caller)].filter(([, own]) =>
+  const idle = [...Map.groupBy(judged, ({ caller }) => caller)].filter(([, own]) =>
     own.every(({ failure }) => failure !== undefined),
   );
   return {
@@ -144,7 +144,7 @@ function summarize({ name }: Step, requests: readonly JudgedRequest[]): StepResu
 }
 
 function describeFailures(failed: readonly JudgedRequest[]): readonly string[] {
-  const groups = groupBy(
+  const groups = Map.groupBy(
     failed,
     ({ step, caller, node, failure }) =>
       `${step?.name}: ${caller}${node === undefined ? "" : ` at ${node}`}: ${failure?.code}`,
@@ -158,7 +158,7 @@ function auditCounters(
   counters: ReadonlyMap<string, FinalCounter>,
 ): Pick<Availability, "excused" | "violations"> {
   const findings: { readonly text: string; readonly key: string; readonly isExcused: boolean }[] = [];
-  for (const [key, own] of groupBy(
+  for (const [key, own] of Map.groupBy(
     requests.filter(({ command }) => command !== "read"),
     ({ key }) => key,
   )) {
@@ -174,7 +174,7 @@ function auditCounters(
   }
   const describe = (isExcused: boolean): readonly string[] =>
     [
-      ...groupBy(
+      ...Map.groupBy(
         findings.filter((finding) => finding.isExcused === isExcused),
         ({ text }) => text,
       ),
@@ -201,15 +201,4 @@ function listPossibleValues(requests: readonly PlainRequest[]): readonly number[
     else if (failure.isUnknown) values = [...values, ...applied];
   }
   return values;
-}
-
-function groupBy<T>(items: readonly T[], toName: (item: T) => string): ReadonlyMap<string, readonly T[]> {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const name = toName(item);
-    const group = groups.get(name) ?? [];
-    group.push(item);
-    groups.set(name, group);
-  }
-  return groups;
 }

@@ -232,7 +232,7 @@ function statesOf(answered: readonly Answered[]): readonly State[] {
   seen.sort((a, b) => a.outcome.revision - b.outcome.revision);
   const states: State[] = [];
   let deadline = Number.POSITIVE_INFINITY;
-  for (let at = seen.length - 1; at >= 0; ) {
+  for (let at = seen.length - 1; at >= 0;) {
     const observer = seen[at];
     if (observer === undefined) break;
     const { revision, value } = observer.outcome;

@@ -96,7 +96,7 @@ export class HistoryRecorder {
     const bytes = Buffer.from(this.#waiting.join(""));
     this.#waiting = [];
     this.#waitingCharacters = 0;
-    for (let at = 0; at < bytes.length; ) at += writeSync(this.#descriptor, bytes, at);
+    for (let at = 0; at < bytes.length;) at += writeSync(this.#descriptor, bytes, at);
   }
 
   /** Ends the history. Later lines are dropped, such as those of clients that still wait for an answer. */

@@ -31,7 +31,7 @@ async function applyLevel(cluster: ProcessCluster, flood: Flood, level: number):
   const pauseMs = CYCLE_MS * (1 - Math.max(SHARE.min, SHARE.decline ** Math.max(0, level)));
   const running = (): string[] => cluster.nodes.map(({ id }) => id).filter((id) => cluster.isRunning(id));
   const slow = async (): Promise<void> => {
-    for (const untilMs = performance.now() + 1_000; pauseMs > 0 && performance.now() < untilMs; ) {
+    for (const untilMs = performance.now() + 1_000; pauseMs > 0 && performance.now() < untilMs;) {
       for (const id of running()) cluster.pause(id);
       await sleep(pauseMs);
       for (const id of running()) cluster.resume(id);

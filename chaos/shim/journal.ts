@@ -50,7 +50,7 @@ export function readJournals(folder: string): readonly (readonly JournalRecord[]
 /** @throws {Error} if this is not a journal. An incomplete last record is allowed and ignored. */
 function readRecords(bytes: Buffer, name: string): readonly JournalRecord[] {
   const records: JournalRecord[] = [];
-  for (let at = 0; at + HEADER_BYTES <= bytes.length; ) {
+  for (let at = 0; at + HEADER_BYTES <= bytes.length;) {
     const kind = KINDS[bytes.readUInt32LE(at + 4)];
     if (bytes.readUInt32LE(at) !== MAGIC || kind === undefined)
       throw new Error(`${name} holds no record at ${at}`);

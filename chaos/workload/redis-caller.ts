@@ -35,8 +35,7 @@ interface CallerOptions {
 
 /** The numbers in a reply, or the reason why no reply came. */
 type ParsedReply =
-  | { readonly values: readonly string[] }
-  | { readonly isUnknown: boolean; readonly detail: string };
+  { readonly values: readonly string[] } | { readonly isUnknown: boolean; readonly detail: string };
 
 export class RedisCaller {
   readonly #target: Target;

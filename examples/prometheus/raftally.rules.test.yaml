@@ -10,215 +10,215 @@ tests:
     input_series:
       # A backlog at midnight, in its tenth minute.
       - series: 'raftally_backlog_kind_age_seconds{job="raftally", instance="127.0.0.1:4000", kind="counters"}'
-        values: '_x120 0+5x120'
+        values: "_x120 0+5x120"
       - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0.02x240'
+        values: "0.02x240"
       - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4001"}'
-        values: '-0.4x240'
+        values: "-0.4x240"
       - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4002"}'
-        values: '2x240'
+        values: "2x240"
       - series: 'up{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_has_leader{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_is_leader{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_leader_changes_seen_total{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_voters{job="raftally", instance="127.0.0.1:4000"}'
-        values: '3x240'
+        values: "3x240"
       - series: 'raftally_voters_reachable{job="raftally", instance="127.0.0.1:4000"}'
-        values: '3x240'
+        values: "3x240"
       - series: 'raftally_ready{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_state_alarm{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_raft_commit_index{job="raftally", instance="127.0.0.1:4000"}'
-        values: '100+50x240'
+        values: "100+50x240"
       - series: 'raftally_raft_applied_index{job="raftally", instance="127.0.0.1:4000"}'
-        values: '90+50x240'
+        values: "90+50x240"
       - series: 'raftally_slow_disk_writes_total{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_disk_free_bytes{job="raftally", instance="127.0.0.1:4000"}'
-        values: '50e9x240'
+        values: "50e9x240"
       - series: 'raftally_disk_size_bytes{job="raftally", instance="127.0.0.1:4000"}'
-        values: '100e9x240'
+        values: "100e9x240"
       - series: 'raftally_backup_due_timestamp_seconds{job="raftally", instance="127.0.0.1:4000"}'
-        values: '2e9x240'
+        values: "2e9x240"
       - series: 'raftally_backup_log_lag_seconds{job="raftally", instance="127.0.0.1:4000", copy="directory"}'
-        values: '2x240'
+        values: "2x240"
       - series: 'raftally_backup_log_lag_seconds{job="raftally", instance="127.0.0.1:4000", copy="then-log"}'
-        values: '125x240'
+        values: "125x240"
       - series: 'raftally_backup_self_test_failed{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_certificate_expiry_timestamp_seconds{job="raftally", instance="127.0.0.1:4000"}'
-        values: '2e9x240'
+        values: "2e9x240"
       - series: 'raftally_token_expiry_timestamp_seconds{job="raftally", instance="127.0.0.1:4000"}'
-        values: '2e9x240'
+        values: "2e9x240"
       - series: 'raftally_proposals_failed_total{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_snapshots_failed_total{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_idempotency_window_seconds{job="raftally", instance="127.0.0.1:4000"}'
-        values: '600x240'
+        values: "600x240"
       - series: 'raftally_build_info{job="raftally", instance="127.0.0.1:4000", version="0.5.0", node="n1", cluster="c1"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_event_loop_delay_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.015"}'
-        values: '0+2500x240'
+        values: "0+2500x240"
       - series: 'raftally_event_loop_delay_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="+Inf"}'
-        values: '0+2500x240'
+        values: "0+2500x240"
       - series: 'raftally_writes_total{job="raftally", instance="127.0.0.1:4000", outcome="done"}'
-        values: '0+100x240'
+        values: "0+100x240"
       - series: 'raftally_writes_total{job="raftally", instance="127.0.0.1:4000", outcome="refused"}'
-        values: '0+1x240'
+        values: "0+1x240"
       - series: 'raftally_writes_total{job="raftally", instance="127.0.0.1:4000", outcome="unknown"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_http_request_duration_seconds_count{job="raftally", instance="127.0.0.1:4000", route="/v1/counters/:key/increment", method="POST", status="2xx"}'
-        values: '0+200x240'
+        values: "0+200x240"
       - series: 'raftally_http_request_duration_seconds_count{job="raftally", instance="127.0.0.1:4000", route="/v1/counters/:key/increment", method="POST", status="5xx"}'
-        values: '0+1x240'
+        values: "0+1x240"
       - series: 'raftally_http_request_duration_seconds_count{job="raftally", instance="127.0.0.1:4000", route="/readyz", method="GET", status="5xx"}'
-        values: '0+100x240'
+        values: "0+100x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.001"}'
-        values: '0+40x240'
+        values: "0+40x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.002"}'
-        values: '0+49x240'
+        values: "0+49x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.004"}'
-        values: '0+50x240'
+        values: "0+50x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="+Inf"}'
-        values: '0+50x240'
+        values: "0+50x240"
       - series: 'raftally_commit_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.001"}'
-        values: '0+40x240'
+        values: "0+40x240"
       - series: 'raftally_commit_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.002"}'
-        values: '0+49x240'
+        values: "0+49x240"
       - series: 'raftally_commit_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.004"}'
-        values: '0+50x240'
+        values: "0+50x240"
       - series: 'raftally_commit_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="+Inf"}'
-        values: '0+50x240'
+        values: "0+50x240"
       - series: 'up{job="raftally", instance="127.0.0.1:4001"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_has_leader{job="raftally", instance="127.0.0.1:4001"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_is_leader{job="raftally", instance="127.0.0.1:4001"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_leader_changes_seen_total{job="raftally", instance="127.0.0.1:4001"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_voters{job="raftally", instance="127.0.0.1:4001"}'
-        values: '3x240'
+        values: "3x240"
       - series: 'raftally_voters_reachable{job="raftally", instance="127.0.0.1:4001"}'
-        values: '3x240'
+        values: "3x240"
       - series: 'raftally_ready{job="raftally", instance="127.0.0.1:4001"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_state_alarm{job="raftally", instance="127.0.0.1:4001"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_raft_commit_index{job="raftally", instance="127.0.0.1:4001"}'
-        values: '100+50x240'
+        values: "100+50x240"
       - series: 'raftally_raft_applied_index{job="raftally", instance="127.0.0.1:4001"}'
-        values: '90+50x240'
+        values: "90+50x240"
       - series: 'raftally_slow_disk_writes_total{job="raftally", instance="127.0.0.1:4001"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_disk_free_bytes{job="raftally", instance="127.0.0.1:4001"}'
-        values: '50e9x240'
+        values: "50e9x240"
       - series: 'raftally_disk_size_bytes{job="raftally", instance="127.0.0.1:4001"}'
-        values: '100e9x240'
+        values: "100e9x240"
       - series: 'raftally_proposals_failed_total{job="raftally", instance="127.0.0.1:4001"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_snapshots_failed_total{job="raftally", instance="127.0.0.1:4001"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_idempotency_window_seconds{job="raftally", instance="127.0.0.1:4001"}'
-        values: '600x240'
+        values: "600x240"
       - series: 'raftally_build_info{job="raftally", instance="127.0.0.1:4001", version="0.5.0", node="n2", cluster="c1"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_event_loop_delay_seconds_bucket{job="raftally", instance="127.0.0.1:4001", le="0.015"}'
-        values: '0+2500x240'
+        values: "0+2500x240"
       - series: 'raftally_event_loop_delay_seconds_bucket{job="raftally", instance="127.0.0.1:4001", le="+Inf"}'
-        values: '0+2500x240'
+        values: "0+2500x240"
       - series: 'raftally_writes_total{job="raftally", instance="127.0.0.1:4001", outcome="done"}'
-        values: '0+100x240'
+        values: "0+100x240"
       - series: 'raftally_writes_total{job="raftally", instance="127.0.0.1:4001", outcome="refused"}'
-        values: '0+1x240'
+        values: "0+1x240"
       - series: 'raftally_writes_total{job="raftally", instance="127.0.0.1:4001", outcome="unknown"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_http_request_duration_seconds_count{job="raftally", instance="127.0.0.1:4001", route="/v1/counters/:key/increment", method="POST", status="2xx"}'
-        values: '0+200x240'
+        values: "0+200x240"
       - series: 'raftally_http_request_duration_seconds_count{job="raftally", instance="127.0.0.1:4001", route="/v1/counters/:key/increment", method="POST", status="5xx"}'
-        values: '0+1x240'
+        values: "0+1x240"
       - series: 'raftally_http_request_duration_seconds_count{job="raftally", instance="127.0.0.1:4001", route="/readyz", method="GET", status="5xx"}'
-        values: '0+100x240'
+        values: "0+100x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4001", le="0.001"}'
-        values: '0+40x240'
+        values: "0+40x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4001", le="0.002"}'
-        values: '0+49x240'
+        values: "0+49x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4001", le="0.004"}'
-        values: '0+50x240'
+        values: "0+50x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4001", le="+Inf"}'
-        values: '0+50x240'
+        values: "0+50x240"
       - series: 'up{job="raftally", instance="127.0.0.1:4002"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_has_leader{job="raftally", instance="127.0.0.1:4002"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_is_leader{job="raftally", instance="127.0.0.1:4002"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_leader_changes_seen_total{job="raftally", instance="127.0.0.1:4002"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_voters{job="raftally", instance="127.0.0.1:4002"}'
-        values: '3x240'
+        values: "3x240"
       - series: 'raftally_voters_reachable{job="raftally", instance="127.0.0.1:4002"}'
-        values: '3x240'
+        values: "3x240"
       - series: 'raftally_ready{job="raftally", instance="127.0.0.1:4002"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_state_alarm{job="raftally", instance="127.0.0.1:4002"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_raft_commit_index{job="raftally", instance="127.0.0.1:4002"}'
-        values: '100+50x240'
+        values: "100+50x240"
       - series: 'raftally_raft_applied_index{job="raftally", instance="127.0.0.1:4002"}'
-        values: '90+50x240'
+        values: "90+50x240"
       - series: 'raftally_slow_disk_writes_total{job="raftally", instance="127.0.0.1:4002"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_disk_free_bytes{job="raftally", instance="127.0.0.1:4002"}'
-        values: '50e9x240'
+        values: "50e9x240"
       - series: 'raftally_disk_size_bytes{job="raftally", instance="127.0.0.1:4002"}'
-        values: '100e9x240'
+        values: "100e9x240"
       - series: 'raftally_proposals_failed_total{job="raftally", instance="127.0.0.1:4002"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_snapshots_failed_total{job="raftally", instance="127.0.0.1:4002"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_idempotency_window_seconds{job="raftally", instance="127.0.0.1:4002"}'
-        values: '600x240'
+        values: "600x240"
       - series: 'raftally_build_info{job="raftally", instance="127.0.0.1:4002", version="0.5.0", node="n3", cluster="c1"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_event_loop_delay_seconds_bucket{job="raftally", instance="127.0.0.1:4002", le="0.015"}'
-        values: '0+2500x240'
+        values: "0+2500x240"
       - series: 'raftally_event_loop_delay_seconds_bucket{job="raftally", instance="127.0.0.1:4002", le="+Inf"}'
-        values: '0+2500x240'
+        values: "0+2500x240"
       - series: 'raftally_writes_total{job="raftally", instance="127.0.0.1:4002", outcome="done"}'
-        values: '0+100x240'
+        values: "0+100x240"
       - series: 'raftally_writes_total{job="raftally", instance="127.0.0.1:4002", outcome="refused"}'
-        values: '0+1x240'
+        values: "0+1x240"
       - series: 'raftally_writes_total{job="raftally", instance="127.0.0.1:4002", outcome="unknown"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_http_request_duration_seconds_count{job="raftally", instance="127.0.0.1:4002", route="/v1/counters/:key/increment", method="POST", status="2xx"}'
-        values: '0+200x240'
+        values: "0+200x240"
       - series: 'raftally_http_request_duration_seconds_count{job="raftally", instance="127.0.0.1:4002", route="/v1/counters/:key/increment", method="POST", status="5xx"}'
-        values: '0+1x240'
+        values: "0+1x240"
       - series: 'raftally_http_request_duration_seconds_count{job="raftally", instance="127.0.0.1:4002", route="/readyz", method="GET", status="5xx"}'
-        values: '0+100x240'
+        values: "0+100x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4002", le="0.001"}'
-        values: '0+40x240'
+        values: "0+40x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4002", le="0.002"}'
-        values: '0+49x240'
+        values: "0+49x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4002", le="0.004"}'
-        values: '0+50x240'
+        values: "0+50x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4002", le="+Inf"}'
-        values: '0+50x240'
+        values: "0+50x240"
       - series: 'raftally_raft_follower_lag_entries{job="raftally", instance="127.0.0.1:4000", peer="n2"}'
-        values: '3x240'
+        values: "3x240"
       - series: 'raftally_peer_reachable{job="raftally", instance="127.0.0.1:4000", peer="n2"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_raft_follower_lag_entries{job="raftally", instance="127.0.0.1:4000", peer="n3"}'
-        values: '3x240'
+        values: "3x240"
       - series: 'raftally_peer_reachable{job="raftally", instance="127.0.0.1:4000", peer="n3"}'
-        values: '1x240'
+        values: "1x240"
     alert_rule_test:
       - eval_time: 20m
         alertname: RaftallyAbsent
@@ -339,7 +339,7 @@ tests:
   - interval: 5s
     input_series:
       - series: 'up{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0x240'
+        values: "0x240"
     alert_rule_test:
       - eval_time: 30s
         alertname: RaftallyAbsent
@@ -355,9 +355,9 @@ tests:
   - interval: 5s
     input_series:
       - series: 'up{job="raftally", instance="127.0.0.1:4001"}'
-        values: '1x11 0x200'
+        values: "1x11 0x200"
       - series: 'up{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1x240'
+        values: "1x240"
     alert_rule_test:
       - eval_time: 90s
         alertname: RaftallyNodeDown
@@ -373,9 +373,9 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_has_leader{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1x11 0x200'
+        values: "1x11 0x200"
       - series: 'raftally_has_leader{job="raftally", instance="127.0.0.1:4001"}'
-        values: '1x11 0x200'
+        values: "1x11 0x200"
     alert_rule_test:
       - eval_time: 65s
         alertname: RaftallyNoLeader
@@ -391,9 +391,9 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_has_leader{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_has_leader{job="raftally", instance="127.0.0.1:4001"}'
-        values: '1x11 0x200'
+        values: "1x11 0x200"
     alert_rule_test:
       - eval_time: 90s
         alertname: RaftallyNodeWithoutLeader
@@ -409,9 +409,9 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_is_leader{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_is_leader{job="raftally", instance="127.0.0.1:4001"}'
-        values: '0x11 1x200'
+        values: "0x11 1x200"
     alert_rule_test:
       - eval_time: 90s
         alertname: RaftallyTwoLeaders
@@ -427,7 +427,7 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_leader_changes_seen_total{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0+0x60 0+1x12 12x200'
+        values: "0+0x60 0+1x12 12x200"
     alert_rule_test:
       - eval_time: 4m
         alertname: RaftallyLeaderFlapping
@@ -443,17 +443,17 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_voters{job="raftally", instance="127.0.0.1:4000"}'
-        values: '3x240'
+        values: "3x240"
       - series: 'raftally_voters_reachable{job="raftally", instance="127.0.0.1:4000"}'
-        values: '3x11 2x200'
+        values: "3x11 2x200"
       - series: 'raftally_is_leader{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_voters{job="raftally", instance="127.0.0.1:4001"}'
-        values: '3x240'
+        values: "3x240"
       - series: 'raftally_voters_reachable{job="raftally", instance="127.0.0.1:4001"}'
-        values: '2x240'
+        values: "2x240"
       - series: 'raftally_is_leader{job="raftally", instance="127.0.0.1:4001"}'
-        values: '0x240'
+        values: "0x240"
     alert_rule_test:
       - eval_time: 90s
         alertname: RaftallyQuorumAtRisk
@@ -469,9 +469,9 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_peer_reachable{job="raftally", instance="127.0.0.1:4000", peer="n3"}'
-        values: '1x11 0x200'
+        values: "1x11 0x200"
       - series: 'raftally_peer_reachable{job="raftally", instance="127.0.0.1:4000", peer="n2"}'
-        values: '1x240'
+        values: "1x240"
     alert_rule_test:
       - eval_time: 2m
         alertname: RaftallyPeerUnreachable
@@ -487,7 +487,7 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_ready{job="raftally", instance="127.0.0.1:4002"}'
-        values: '1x11 0x200'
+        values: "1x11 0x200"
     alert_rule_test:
       - eval_time: 2m
         alertname: RaftallyNodeNotReady
@@ -503,9 +503,9 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_state_alarm{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0x11 1x200'
+        values: "0x11 1x200"
       - series: 'raftally_state_alarm{job="raftally", instance="127.0.0.1:4001"}'
-        values: '0x240'
+        values: "0x240"
     alert_rule_test:
       - eval_time: 30s
         alertname: RaftallyStateDiverged
@@ -521,7 +521,7 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_raft_follower_lag_entries{job="raftally", instance="127.0.0.1:4000", peer="n2"}'
-        values: '3x11 5000x200'
+        values: "3x11 5000x200"
     alert_rule_test:
       - eval_time: 2m
         alertname: RaftallyFollowerLag
@@ -537,11 +537,11 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_raft_commit_index{job="raftally", instance="127.0.0.1:4001"}'
-        values: '100x240'
+        values: "100x240"
       - series: 'raftally_raft_applied_index{job="raftally", instance="127.0.0.1:4001"}'
-        values: '100x240'
+        values: "100x240"
       - series: 'raftally_check_ok{job="raftally", instance="127.0.0.1:4001", check="applied"}'
-        values: '1 0x239'
+        values: "1 0x239"
     alert_rule_test:
       - eval_time: 30s
         alertname: RaftallyApplyLag
@@ -557,7 +557,7 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_check_ok{job="raftally", instance="127.0.0.1:4001", check="catchup"}'
-        values: '1x11 0x200'
+        values: "1x11 0x200"
     alert_rule_test:
       - eval_time: 90s
         alertname: RaftallyCannotCatchUp
@@ -565,7 +565,8 @@ tests:
       - eval_time: 5m
         alertname: RaftallyCannotCatchUp
         exp_alerts:
-          - exp_labels: { severity: "critical", instance: "127.0.0.1:4001", job: "raftally", check: "catchup" }
+          - exp_labels:
+              { severity: "critical", instance: "127.0.0.1:4001", job: "raftally", check: "catchup" }
             exp_annotations:
               summary: "127.0.0.1:4001 cannot catch up with the leader at the current write rate."
 
@@ -573,15 +574,15 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_has_leader{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_backlog_kind_age_seconds{job="raftally", instance="127.0.0.1:4000", kind="limiter"}'
-        values: '0+5x240'
+        values: "0+5x240"
       - series: 'raftally_backlog_kind_age_seconds{job="raftally", instance="127.0.0.1:4000", kind="counters"}'
-        values: '0+5x120 stale'
+        values: "0+5x120 stale"
       - series: 'raftally_has_leader{job="raftally", instance="127.0.0.1:4001"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_backlog_kind_age_seconds{job="raftally", instance="127.0.0.1:4001", kind="counters"}'
-        values: '0+5x240'
+        values: "0+5x240"
     alert_rule_test:
       - eval_time: 15m
         alertname: RaftallyBacklogGrows
@@ -597,13 +598,13 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.001"}'
-        values: '0+0x240'
+        values: "0+0x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.128"}'
-        values: '0+40x240'
+        values: "0+40x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.256"}'
-        values: '0+50x240'
+        values: "0+50x240"
       - series: 'raftally_wal_fsync_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="+Inf"}'
-        values: '0+50x240'
+        values: "0+50x240"
     alert_rule_test:
       - eval_time: 3m
         alertname: RaftallySlowDisk
@@ -619,15 +620,15 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_build_info{job="raftally", instance="127.0.0.1:4000", version="0.8.0", node="n1", cluster="c1"}'
-        values: '1x240'
+        values: "1x240"
       - series: 'raftally_slow_part{job="raftally", instance="127.0.0.1:4000", part="log"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_slow_part{job="raftally", instance="127.0.0.1:4000", part="flush"}'
-        values: '0x11 1x228'
+        values: "0x11 1x228"
       - series: 'raftally_peer_slow_part{job="raftally", instance="127.0.0.1:4000", peer="n3", part="frontEnd"}'
-        values: '_x12 1x228'
+        values: "_x12 1x228"
       - series: 'raftally_peer_slow_part{job="raftally", instance="127.0.0.1:4001", peer="n3", part="frontEnd"}'
-        values: '_x12 1x228'
+        values: "_x12 1x228"
     alert_rule_test:
       - eval_time: 90s
         alertname: RaftallyNodeSlow
@@ -646,7 +647,7 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_slow_disk_writes_total{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0x23 0+1x5 5x200'
+        values: "0x23 0+1x5 5x200"
     alert_rule_test:
       - eval_time: 1m
         alertname: RaftallyDiskHangs
@@ -662,13 +663,13 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_commit_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.001"}'
-        values: '0+0x240'
+        values: "0+0x240"
       - series: 'raftally_commit_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.256"}'
-        values: '0+40x240'
+        values: "0+40x240"
       - series: 'raftally_commit_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.512"}'
-        values: '0+50x240'
+        values: "0+50x240"
       - series: 'raftally_commit_duration_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="+Inf"}'
-        values: '0+50x240'
+        values: "0+50x240"
     alert_rule_test:
       - eval_time: 3m
         alertname: RaftallySlowCommits
@@ -684,15 +685,15 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_disk_free_bytes{job="raftally", instance="127.0.0.1:4000"}'
-        values: '5e9x240'
+        values: "5e9x240"
       - series: 'raftally_disk_size_bytes{job="raftally", instance="127.0.0.1:4000"}'
-        values: '100e9x240'
+        values: "100e9x240"
       - series: 'raftally_disk_free_bytes{job="raftally", instance="127.0.0.1:4001"}'
-        values: '50e9x240'
+        values: "50e9x240"
       - series: 'raftally_disk_size_bytes{job="raftally", instance="127.0.0.1:4001"}'
-        values: '100e9x240'
+        values: "100e9x240"
       - series: 'raftally_disk_reserve_bytes{job="raftally", instance="127.0.0.1:4001"}'
-        values: '45e9x240'
+        values: "45e9x240"
     alert_rule_test:
       - eval_time: 3m
         alertname: RaftallyDiskNearlyFull
@@ -711,18 +712,18 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_disk_free_bytes{job="raftally", instance="127.0.0.1:4000"}'
-        values: '100e6x240'
+        values: "100e6x240"
       - series: 'raftally_disk_size_bytes{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1e9x240'
+        values: "1e9x240"
       - series: 'raftally_disk_level{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1x240'
+        values: "1x240"
       # A small disk that has room.
       - series: 'raftally_disk_free_bytes{job="raftally", instance="127.0.0.1:4001"}'
-        values: '200e6x240'
+        values: "200e6x240"
       - series: 'raftally_disk_size_bytes{job="raftally", instance="127.0.0.1:4001"}'
-        values: '250e6x240'
+        values: "250e6x240"
       - series: 'raftally_disk_level{job="raftally", instance="127.0.0.1:4001"}'
-        values: '0x240'
+        values: "0x240"
     alert_rule_test:
       - eval_time: 30s
         alertname: RaftallyDiskFull
@@ -738,16 +739,16 @@ tests:
   - interval: 5s
     input_series:
       - series: 'process_resident_memory_bytes{job="raftally", instance="127.0.0.1:4000"}'
-        values: '475e6x240'
+        values: "475e6x240"
       - series: 'raftally_memory_limit_bytes{job="raftally", instance="127.0.0.1:4000"}'
-        values: '500e6x240'
+        values: "500e6x240"
       - series: 'process_resident_memory_bytes{job="raftally", instance="127.0.0.1:4001"}'
-        values: '440e6x240'
+        values: "440e6x240"
       - series: 'raftally_memory_limit_bytes{job="raftally", instance="127.0.0.1:4001"}'
-        values: '500e6x240'
+        values: "500e6x240"
       # A node without a limit.
       - series: 'process_resident_memory_bytes{job="raftally", instance="127.0.0.1:4002"}'
-        values: '900e6x240'
+        values: "900e6x240"
     alert_rule_test:
       - eval_time: 4m
         alertname: RaftallyMemoryNearLimit
@@ -763,13 +764,13 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_client_connections{job="raftally", instance="127.0.0.1:4000", port="redis"}'
-        values: '900x60'
+        values: "900x60"
       - series: 'raftally_client_connections_limit{job="raftally", instance="127.0.0.1:4000", port="redis"}'
-        values: '1000x60'
+        values: "1000x60"
       - series: 'raftally_client_connections{job="raftally", instance="127.0.0.1:4000", port="http"}'
-        values: '150x60'
+        values: "150x60"
       - series: 'raftally_client_connections_limit{job="raftally", instance="127.0.0.1:4000", port="http"}'
-        values: '200x60'
+        values: "200x60"
     alert_rule_test:
       - eval_time: 30s
         alertname: RaftallyConnectionsNearLimit
@@ -785,7 +786,7 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_writes_total{job="raftally", instance="127.0.0.1:4000", outcome="unknown"}'
-        values: '0x23 0+1x5 5x200'
+        values: "0x23 0+1x5 5x200"
     alert_rule_test:
       - eval_time: 1m
         alertname: RaftallyUnknownOutcomes
@@ -801,13 +802,13 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_proposals_failed_total{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0+10x240'
+        values: "0+10x240"
       - series: 'raftally_writes_total{job="raftally", instance="127.0.0.1:4000", outcome="done"}'
-        values: '0+80x240'
+        values: "0+80x240"
       - series: 'raftally_writes_total{job="raftally", instance="127.0.0.1:4000", outcome="refused"}'
-        values: '0+10x240'
+        values: "0+10x240"
       - series: 'raftally_writes_total{job="raftally", instance="127.0.0.1:4000", outcome="unknown"}'
-        values: '0+10x240'
+        values: "0+10x240"
     alert_rule_test:
       - eval_time: 3m
         alertname: RaftallyWritesFail
@@ -823,9 +824,9 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_http_request_duration_seconds_count{job="raftally", instance="127.0.0.1:4000", route="/v1/batch", method="POST", status="2xx"}'
-        values: '0+90x240'
+        values: "0+90x240"
       - series: 'raftally_http_request_duration_seconds_count{job="raftally", instance="127.0.0.1:4000", route="/v1/batch", method="POST", status="5xx"}'
-        values: '0+10x240'
+        values: "0+10x240"
     alert_rule_test:
       - eval_time: 3m
         alertname: RaftallyRequestsFail
@@ -841,7 +842,7 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_shed_requests_total{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0+50x240'
+        values: "0+50x240"
     alert_rule_test:
       - eval_time: 1m
         alertname: RaftallyOverloaded
@@ -857,9 +858,9 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_event_loop_delay_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="0.5"}'
-        values: '0+0x240'
+        values: "0+0x240"
       - series: 'raftally_event_loop_delay_seconds_bucket{job="raftally", instance="127.0.0.1:4000", le="+Inf"}'
-        values: '0+2500x240'
+        values: "0+2500x240"
     alert_rule_test:
       - eval_time: 3m
         alertname: RaftallyEventLoopLag
@@ -875,7 +876,7 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_snapshots_failed_total{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0x23 0+1x5 5x200'
+        values: "0x23 0+1x5 5x200"
     alert_rule_test:
       - eval_time: 1m
         alertname: RaftallySnapshotsFail
@@ -891,9 +892,9 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_idempotency_window_seconds{job="raftally", instance="127.0.0.1:4000"}'
-        values: '600x11 120x240'
+        values: "600x11 120x240"
       - series: 'raftally_idempotency_window_seconds{job="raftally", instance="127.0.0.1:4001"}'
-        values: '0x240'
+        values: "0x240"
     alert_rule_test:
       - eval_time: 3m
         alertname: RaftallyIdempotencyWindowShort
@@ -909,9 +910,9 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_backup_due_timestamp_seconds{job="raftally", instance="127.0.0.1:4000"}'
-        values: '60x240'
+        values: "60x240"
       - series: 'raftally_backup_due_timestamp_seconds{job="raftally", instance="127.0.0.1:4001"}'
-        values: '60x240'
+        values: "60x240"
     alert_rule_test:
       - eval_time: 5m
         alertname: RaftallyBackupMissing
@@ -927,13 +928,13 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_backup_log_lag_seconds{job="raftally", instance="127.0.0.1:4000", copy="directory"}'
-        values: '2x240'
+        values: "2x240"
       - series: 'raftally_backup_log_lag_seconds{job="raftally", instance="127.0.0.1:4001", copy="directory"}'
-        values: '30+5x240'
+        values: "30+5x240"
       - series: 'raftally_backup_log_lag_seconds{job="raftally", instance="127.0.0.1:4000", copy="then-log"}'
-        values: '0+5x240'
+        values: "0+5x240"
       - series: 'raftally_backup_log_lag_seconds{job="raftally", instance="127.0.0.1:4001", copy="then-log"}'
-        values: '30+5x240'
+        values: "30+5x240"
     alert_rule_test:
       - eval_time: 5m
         alertname: RaftallyBackupLogBehind
@@ -949,7 +950,7 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_backup_self_test_failed{job="raftally", instance="127.0.0.1:4000"}'
-        values: '0x80 1x160'
+        values: "0x80 1x160"
     alert_rule_test:
       - eval_time: 5m
         alertname: RaftallyBackupSelfTestFailed
@@ -965,7 +966,7 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_webhook_lag_seconds{job="raftally", instance="127.0.0.1:4000", webhook="shop", last_error="HTTP 500"}'
-        values: '0+5x240'
+        values: "0+5x240"
     alert_rule_test:
       - eval_time: 10m
         alertname: RaftallyWebhookBehind
@@ -973,7 +974,14 @@ tests:
       - eval_time: 20m
         alertname: RaftallyWebhookBehind
         exp_alerts:
-          - exp_labels: { severity: "warning", job: "raftally", instance: "127.0.0.1:4000", webhook: "shop", last_error: "HTTP 500" }
+          - exp_labels:
+              {
+                severity: "warning",
+                job: "raftally",
+                instance: "127.0.0.1:4000",
+                webhook: "shop",
+                last_error: "HTTP 500",
+              }
             exp_annotations:
               summary: "The webhook shop is 20m 0s behind. Its last error is HTTP 500."
 
@@ -981,9 +989,9 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_certificate_expiry_timestamp_seconds{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1.21e6x240'
+        values: "1.21e6x240"
       - series: 'raftally_certificate_expiry_timestamp_seconds{job="raftally", instance="127.0.0.1:4001"}'
-        values: '2e6x240'
+        values: "2e6x240"
     alert_rule_test:
       - eval_time: 5m
         alertname: RaftallyCertificateEnds
@@ -999,16 +1007,16 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_token_expiry_timestamp_seconds{job="raftally", instance="127.0.0.1:4000"}'
-        values: '1.21e6x240'
+        values: "1.21e6x240"
       - series: 'raftally_token_expiry_timestamp_seconds{job="raftally", instance="127.0.0.1:4001"}'
-        values: '1.21e6x240'
+        values: "1.21e6x240"
       # A node that is behind still reports the revoked token.
       - series: 'raftally_token_expiry_timestamp_seconds{job="rotated", instance="127.0.0.1:4002"}'
-        values: '1e6x240'
+        values: "1e6x240"
       - series: 'raftally_token_expiry_timestamp_seconds{job="rotated", instance="127.0.0.1:4003"}'
-        values: '9e6x240'
+        values: "9e6x240"
       - series: 'raftally_token_expiry_timestamp_seconds{job="expired", instance="127.0.0.1:4004"}'
-        values: '_x100 60x140'
+        values: "_x100 60x140"
     alert_rule_test:
       - eval_time: 5m
         alertname: RaftallyTokenExpires
@@ -1027,17 +1035,17 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4000"}'
-        values: '-28800x240'
+        values: "-28800x240"
       - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4001"}'
-        values: '-28800x240'
+        values: "-28800x240"
       - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4002"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_clock_ahead_seconds{job="other", instance="127.0.0.1:4003"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_clock_ahead_seconds{job="other", instance="127.0.0.1:4004"}'
-        values: '-28800x240'
+        values: "-28800x240"
       - series: 'raftally_clock_ahead_seconds{job="other", instance="127.0.0.1:4005"}'
-        values: '0x240'
+        values: "0x240"
     alert_rule_test:
       - eval_time: 1m
         alertname: RaftallyClusterTimeAhead
@@ -1053,17 +1061,17 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4000"}'
-        values: '-28800x240'
+        values: "-28800x240"
       - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4001"}'
-        values: '-28800x240'
+        values: "-28800x240"
       - series: 'raftally_clock_ahead_seconds{job="raftally", instance="127.0.0.1:4002"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_clock_ahead_seconds{job="other", instance="127.0.0.1:4003"}'
-        values: '0x240'
+        values: "0x240"
       - series: 'raftally_clock_ahead_seconds{job="other", instance="127.0.0.1:4004"}'
-        values: '-28800x240'
+        values: "-28800x240"
       - series: 'raftally_clock_ahead_seconds{job="other", instance="127.0.0.1:4005"}'
-        values: '0x240'
+        values: "0x240"
     alert_rule_test:
       - eval_time: 1m
         alertname: RaftallyClockDiffers
@@ -1079,9 +1087,9 @@ tests:
   - interval: 5s
     input_series:
       - series: 'raftally_build_info{job="raftally", instance="127.0.0.1:4000", version="0.4.0", node="n1", cluster="c1"}'
-        values: '1x1000'
+        values: "1x1000"
       - series: 'raftally_build_info{job="raftally", instance="127.0.0.1:4001", version="0.5.0", node="n2", cluster="c1"}'
-        values: '1x1000'
+        values: "1x1000"
     alert_rule_test:
       - eval_time: 30m
         alertname: RaftallyVersionMix

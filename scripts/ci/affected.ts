@@ -129,7 +129,6 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     tests: ["repo/examples/*", "api/journeys/*", "repo/prometheus/*", "repo/docs/code-blocks"],
     commands: [EXAMPLE],
   },
-  "scripts/locked-node": { tests: [...PACKAGES, "cli/docker-stages", "cli/install"] },
   "scripts/prepack.js": { tests: [...PACKAGES, "cli/docker-stages"] },
   "scripts/prepare.js": { tests: [...PACKAGES, "cli/docker-stages"] },
   "test/repo/containers": { commands: [CONTAINERS] },

@@ -16,7 +16,7 @@ const DURATION_CHARACTERS_MAX = 64;
 export function durationMs(text: string): number {
   if (text === "" || text.length > DURATION_CHARACTERS_MAX) return Number.NaN;
   let sum = 0;
-  for (PART.lastIndex = 0; PART.lastIndex < text.length; ) {
+  for (PART.lastIndex = 0; PART.lastIndex < text.length;) {
     const part = PART.exec(text);
     if (part === null) return Number.NaN;
     const [, count, unit = ""] = part;

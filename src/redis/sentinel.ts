@@ -94,7 +94,7 @@ export class Sentinel {
   /** Returns the leader once it responds, or this node if the leader has no Redis port. */
   async #findMaster(waitMs: number): Promise<Address | undefined> {
     const { id, cluster } = this.#service;
-    for (const untilMs = performance.now() + waitMs; ; ) {
+    for (const untilMs = performance.now() + waitMs; ;) {
       const leader = cluster.view.leader?.id;
       const found = leader === undefined ? "unreachable" : await this.#locateSoon(leader);
       const master = found === "none" ? await this.#locateSoon(id) : found;

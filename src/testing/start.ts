@@ -32,10 +32,8 @@ export interface TestNode {
 /** Resolves when the node accepts requests. Rejects with the reason if the node cannot start. */
 export async function startTestNode(options: TestNodeOptions = {}): Promise<TestNode> {
   const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
-  if (major * 1_000 + minor < 22_018)
-    throw new Error(
-      `raftally needs Node.js 22.18 or newer, but this is ${process.versions.node}: install Node.js 24.`,
-    );
+  if (major * 1_000 + minor < 26_001)
+    throw new Error(`raftally needs Node.js 26.1 or newer, but this is ${process.versions.node}.`);
   // An older Node.js cannot load these modules.
   const { superviseNode } = await import("../cli/serve/supervisor/index.ts");
   const { reservePort } = await import("../cli/shared/index.ts");

@@ -176,8 +176,7 @@ export class Link<Peer extends Calls<keyof Peer>> {
     const message: Message = this.#outbox;
     const transfer = this.#transfer;
     this.#outbox = [];
-    if (transfer.length === 0) return this.#port.postMessage(message);
-    this.#transfer = [];
+    if (transfer.length > 0) this.#transfer = [];
     this.#port.postMessage(message, transfer);
   }
 

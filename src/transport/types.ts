@@ -69,14 +69,7 @@ export interface Peer {
  * - `malformed`: the handshake could not be parsed.
  */
 export type HandshakeRefusal =
-  | "version"
-  | "cluster"
-  | "incarnation"
-  | "unknownNode"
-  | "removed"
-  | "wrongNode"
-  | "secret"
-  | "malformed";
+  "version" | "cluster" | "incarnation" | "unknownNode" | "removed" | "wrongNode" | "secret" | "malformed";
 
 export interface JoinRequest {
   readonly id: NodeId;

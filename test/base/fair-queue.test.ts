@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { FairQueue } from "../../src/base/index.ts";
 
@@ -51,9 +51,9 @@ describe("a fair queue", () => {
     expect([queue.size, queue.shift()]).toEqual([0, undefined]);
   });
 
-  it("never serves a caller twice while another caller waits", () => {
+  it("never serves a caller twice while another caller waits", async () => {
     const steps = fc.array(fc.constantFrom("a", "a", "b", "c", "shift", "shift"), { size: "large" });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (all) => {
         const queue = new FairQueue<string>();
         const queued: string[] = [];

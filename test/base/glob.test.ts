@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { compileGlob } from "../../src/base/index.ts";
 import { cases } from "../support/cases.ts";
@@ -86,13 +86,13 @@ describe("a glob", () => {
     expect(compileGlob("?a")).toMatchObject({ prefix: "", isLiteral: false });
   });
 
-  it("matches random keys like Redis, and every match starts with the reported prefix", () => {
+  it("matches random keys like Redis, and every match starts with the reported prefix", async () => {
     const chars = fc.constantFrom("a", "b", "c", ":", "😀", "é", "-", "]");
     const wild = fc.constantFrom("*", "?", "[", "]", "^", "-", "\\", "a", "b", "c", ":", "😀", "é");
     const piece = fc.oneof(chars, wild, fc.constantFrom("[ab]", "[^a]", "[a-c]", "\\*", "**"));
     const pattern = fc.array(piece, { maxLength: 7 }).map((pieces) => pieces.join(""));
     const key = fc.array(chars, { maxLength: 7 }).map((all) => all.join(""));
-    fc.assert(
+    await fc.assert(
       fc.property(pattern, key, (p, k) => {
         const glob = compileGlob(p);
         const expected = naive(Array.from(p), Array.from(k));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { crc32c, digestAdd, digestRemove, HASH_MODULUS, hash52 } from "../../src/base/index.ts";
 import { anyText } from "../support/any-text.ts";
@@ -46,8 +46,8 @@ describe("crc32c", () => {
     }
   });
 
-  it("can be computed incrementally from the checksum of the preceding bytes", () => {
-    fc.assert(
+  it("can be computed incrementally from the checksum of the preceding bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.nat(60), (bytes, cut) => {
         return crc32c(bytes.subarray(cut), crc32c(bytes.subarray(0, cut))) === crc32c(bytes);
       }),
@@ -73,9 +73,9 @@ describe("hash52", () => {
     expect(hash52(["größer 😀"])).toMatchInlineSnapshot(`3365147350701042`);
   });
 
-  it("is a whole number below 2^52", () => {
+  it("is a whole number below 2^52", async () => {
     const part = fc.oneof(fc.maxSafeNat(), anyText());
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(part), (parts) => {
         const hash = hash52(parts);
         return Number.isSafeInteger(hash) && hash >= 0 && hash < HASH_MODULUS;
@@ -104,16 +104,16 @@ describe("hash52", () => {
 describe("the state digest", () => {
   const hashes = fc.array(fc.integer({ min: 0, max: HASH_MODULUS - 1 }));
 
-  it("does not depend on the order of the rows", () => {
-    fc.assert(
+  it("does not depend on the order of the rows", async () => {
+    await fc.assert(
       fc.property(hashes, (rows) => {
         expect([...rows].reverse().reduce(digestAdd, 0)).toBe(rows.reduce(digestAdd, 0));
       }),
     );
   });
 
-  it("returns to its previous value when a row is added and then removed", () => {
-    fc.assert(
+  it("returns to its previous value when a row is added and then removed", async () => {
+    await fc.assert(
       fc.property(hashes, fc.integer({ min: 0, max: HASH_MODULUS - 1 }), (rows, row) => {
         const before = rows.reduce(digestAdd, 0);
         expect(digestRemove(digestAdd(before, row), row)).toBe(before);

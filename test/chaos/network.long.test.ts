@@ -2,7 +2,7 @@
 
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { freePorts } from "../../chaos/index.ts";
 import { Splitter } from "../../chaos/network/messages.ts";
@@ -236,14 +236,14 @@ describe("the fault-injecting proxy, which identifies a connecting node by its p
 });
 
 describe("the fault-injecting proxy's splitter of a byte stream into messages", () => {
-  it("finds the same messages however the stream is split into chunks", () => {
+  it("finds the same messages however the stream is split into chunks", async () => {
     const whole = Buffer.concat([
       Buffer.from(HEAD),
       message("one"),
       message("two"),
       message("x".repeat(300)),
     ]);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 200 }), { minLength: 1 }), (sizes) => {
         const splitter = new Splitter();
         const parts = [];

@@ -76,7 +76,7 @@ function configOf(service: Service): ServeConfig {
 
 describe("the Dockerfile", () => {
   it("uses the project's major version of Node.js in every stage", () => {
-    const major = /"node": "\^(\d+)/.exec(read("scripts/locked-node/package.json"))?.[1];
+    const major = /"node": ">=(\d+)/.exec(read("package.json"))?.[1];
     for (const stage of stages)
       expect(onlyText(stage, "FROM")).toMatch(new RegExp(`^node:${major}-slim(?: AS \\w+)?$`));
   });

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { runCommandLine } from "../../src/cli/index.ts";
 import {
@@ -58,7 +58,7 @@ describe("an export file", () => {
       maxLength: 5,
     });
     await fc.assert(
-      fc.asyncProperty(key, key, async (a, b) => {
+      fc.property(key, key, async (a, b) => {
         const [one, other] = [
           await textOf([{ key: a, value: 1n }], "csv"),
           await textOf([{ key: b, value: 1n }], "csv"),

@@ -1,7 +1,7 @@
 /** Installs in a clone and in a user's project, each reduced to one dependency. Needs the registry, or a warm npm cache. */
 
 import { type SpawnSyncReturns, spawnSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
@@ -9,21 +9,14 @@ import { ROOT } from "../support/build-once.ts";
 
 const INSTALL_MS = 300_000;
 const FLAGS = "--prefer-offline --no-audit --no-fund";
-const { dependencies, devDependencies, allowScripts } = JSON.parse(
-  readFileSync(join(ROOT, "package.json"), "utf8"),
-);
-const OLD_NODE = 'Object.defineProperty(process.versions, "node", { value: "20.20.2" })';
-/** Makes the install script of the package `node` look for a build that does not exist. */
-const NO_BUILD = `if (/installArchSpecific/.test(process.argv[1])) {
-  Object.defineProperty(process, "arch", { value: "none" });
-  process.env.npm_config_offline = "true";
-}`;
+const { dependencies } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
+const OLD_NODE = 'Object.defineProperty(process.versions, "node", { value: "24.24.0" })';
 
 let place = "";
 beforeEach(() => {
   place = mkdtempSync(join(tmpdir(), "raftally-install-"));
   onTestFinished(() => rmSync(place, { recursive: true }));
-  for (const path of [".ci", "bin", "package.json", "package-lock.json", "scripts/locked-node"])
+  for (const path of [".ci", "bin", "package.json", "package-lock.json"])
     cpSync(join(ROOT, path), join(place, path), { recursive: true });
   write("src/main.ts", "");
 });
@@ -45,22 +38,19 @@ function shell(line: string, preload = ""): SpawnSyncReturns<string> {
   return spawnSync("sh", ["-c", line], { cwd: place, env, encoding: "utf8" });
 }
 
-it.each([
-  ["a supported", ""],
-  ["an old", OLD_NODE],
-])("npm start asks for npm install in one line, on %s Node.js", (_, preload) => {
+it("npm start asks for npm install in one line", () => {
   write("node_modules/.cache/file", "");
-  expect(shell("npm start --silent", preload)).toMatchObject({
+  expect(shell("npm start --silent")).toMatchObject({
     status: 1,
     stderr: expect.stringMatching(/^raftally .*npm install.*\n$/),
   });
 });
 
-it("npm's scripts use the machine's Node.js if the locked one has no build", { timeout: INSTALL_MS }, () => {
-  const { node, "locked-node": locked } = devDependencies;
-  write("package.json", JSON.stringify({ devDependencies: { node, "locked-node": locked }, allowScripts }));
-  expect(shell(`npm install ${FLAGS}`, NO_BUILD)).toMatchObject({ status: 0 });
-  expect(shell("npm exec --call 'node -p process.execPath'").stdout).toBe(`${process.execPath}\n`);
+it("npm start names an old Node.js before it asks for npm install", () => {
+  expect(shell("npm start --silent", OLD_NODE)).toMatchObject({
+    status: 1,
+    stderr: expect.stringMatching(/^raftally needs Node.js 26.*24.24.0.\n$/),
+  });
 });
 
 it("the manual's --ignore-scripts installs a working SQLite without Python", { timeout: INSTALL_MS }, () => {
@@ -72,7 +62,7 @@ it("the manual's --ignore-scripts installs a working SQLite without Python", { t
   expect(shell(`npm ci --ignore-scripts ${FLAGS} && ${open}`)).toMatchObject({ status: 0 });
 });
 
-describe(".ci/run without the locked Node.js", () => {
+describe(".ci/run", () => {
   const record = "node_modules/.ci-package-lock.json";
   beforeEach(() => {
     write("node_modules/better-sqlite3/package.json", "{}");
@@ -84,12 +74,11 @@ describe(".ci/run without the locked Node.js", () => {
     expect(shell(".ci/run")).toMatchObject({ status: 0, stdout: `${process.execPath}\n` });
   });
 
-  it("asks for Node.js 24 if the machine's is too old, and installs again next time", () => {
+  it("asks for Node.js 26 if the machine's is too old", () => {
     expect(shell(".ci/run", OLD_NODE)).toMatchObject({
       status: 1,
       stdout: "0 passed, 1 failed\n",
-      stderr: expect.stringContaining("install Node.js 24"),
+      stderr: expect.stringContaining("needs Node.js 26"),
     });
-    expect(existsSync(join(place, record))).toBe(false);
   });
 });

@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { editDistance, suggest } from "../../src/base/suggest.ts";
 import { serveCommand } from "../../src/cli/cluster/nodes.ts";
@@ -433,9 +433,9 @@ describe("typo suggestions", () => {
     expect(editDistance("noeds", "nodes")).toBe(1);
   });
 
-  it("use an edit distance that is symmetric, and 0 only for equal words", () => {
+  it("use an edit distance that is symmetric, and 0 only for equal words", async () => {
     const word = fc.string({ maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(word, word, (a, b) => {
         expect(editDistance(a, b)).toBe(editDistance(b, a));
         expect(editDistance(a, b) === 0).toBe(a === b);

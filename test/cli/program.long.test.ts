@@ -27,7 +27,7 @@ function pretend(version: string): readonly string[] {
 }
 
 describe("the executable", () => {
-  it.each(["12.22.12", "20.20.2", "22.17.1"])(
+  it.each(["12.22.12", "24.24.0", "26.0.0"])(
     "exits with 1 and names the minimum version when it is started on Node.js %s, which is too old",
     async (version) => {
       const ended = await run(["--version"], { executable: SOURCE_EXECUTABLE, node: pretend(version) });
@@ -35,14 +35,12 @@ describe("the executable", () => {
         exitCode: 1,
         signal: undefined,
         out: "",
-        error: expect.stringMatching(
-          `^raftally needs Node.js 22.18 .* ${version}: .*npm start or npx raftally.*\n$`,
-        ),
+        error: expect.stringMatching(`^raftally needs Node.js 26.1 .* ${version}\\.\n$`),
       });
     },
   );
 
-  it.each(["22.18.0", "23.0.0", "100.1.0"])(
+  it.each(["26.1.0", "27.0.0", "100.1.0"])(
     "passes its Node.js version check, and prints --version, on Node.js %s",
     async (version) => {
       expect(
@@ -52,8 +50,8 @@ describe("the executable", () => {
   );
 
   it("requires the same minimum Node.js version as package.json", () => {
-    expect(manifest.engines.node).toBe(">=22.18");
-    expect(readFileSync(SOURCE_EXECUTABLE, "utf8")).toContain("const NEEDED = [22, 18];");
+    expect(manifest.engines.node).toBe(">=26.1");
+    expect(readFileSync(SOURCE_EXECUTABLE, "utf8")).toContain("const NEEDED = [26, 1];");
   });
 
   it.each([

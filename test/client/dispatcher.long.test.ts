@@ -1,4 +1,4 @@
-/** The packed client avoids `fetch` only while nobody expects to see its calls there, in each version of Node.js and undici. */
+/** The packed client avoids `fetch` only while nobody expects to see its calls there, with each version of undici. */
 
 import { once } from "node:events";
 import { createServer } from "node:https";
@@ -7,18 +7,13 @@ import { expect, it, onTestFinished } from "vitest";
 import { requires } from "../support/capability.ts";
 import { Authority } from "../support/certificates.ts";
 import { type Asked, counted, fakeNode } from "./fake-node.ts";
-import { NODE_PROGRAMS, Project } from "./runtimes/launch.ts";
+import { Project } from "./runtimes/launch.ts";
 
 let project: Promise<Project> | undefined;
 
-/** undici 8 needs Node.js 22. */
-const VERSIONS = [20, 22, 24].flatMap((node) =>
-  [6, 7, 8].filter((undici) => undici < 8 || node > 20).map((undici) => [node, undici] as const),
-);
-
-it.for(VERSIONS)(
-  "the client sends through undici's dispatcher, but through fetch if the program has replaced or intercepted fetch (Node.js %i, undici %i)",
-  async ([version, undici], context) => {
+it.for([6, 7, 8])(
+  "the client sends through undici's dispatcher, but through fetch if the program has replaced or intercepted fetch (undici %i)",
+  async (undici, context) => {
     requires(context, "runtimes");
     const transports: Record<string, string> = {};
     const note = ({ path, headers }: Pick<Asked, "path" | "headers">): void => {
@@ -37,7 +32,7 @@ it.for(VERSIONS)(
     project ??= Project.create([]);
     (await project).linkUndici(undici);
     const printed = await (await project).run(
-      NODE_PROGRAMS[version] ?? "",
+      process.execPath,
       "dispatcher.mjs",
       node.url,
       secureUrl,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseExact, printExact } from "../../src/client/index.ts";
 import { anyText } from "../support/any-text.ts";
@@ -28,7 +28,7 @@ describe("the client's JSON parser and printer for 64-bit integers", () => {
     ]);
   });
 
-  it("parses random JSON as JSON.parse does, except for integers beyond 2^53", () => {
+  it("parses random JSON as JSON.parse does, except for integers beyond 2^53", async () => {
     const long = [
       "1234567890123456",
       "9007199254740993",
@@ -66,7 +66,7 @@ describe("the client's JSON parser and printer for 64-bit integers", () => {
       parse(text, (_name, value, { source }) =>
         /^-?[0-9]+$/.test(source) && !Number.isSafeInteger(value) ? BigInt(source) : value,
       );
-    fc.assert(
+    await fc.assert(
       fc.property(tie, (text) => {
         expect(parseExact(text)).toStrictEqual(wanted(text));
       }),
@@ -83,7 +83,7 @@ describe("the client's JSON parser and printer for 64-bit integers", () => {
     expect(() => parseExact(text)).toThrow(SyntaxError);
   });
 
-  it("prints random values without bigints as JSON.stringify does", () => {
+  it("prints random values without bigints as JSON.stringify does", async () => {
     const { tie } = fc.letrec((again) => ({
       tie: fc.oneof(
         { maxDepth: 4 },
@@ -94,7 +94,7 @@ describe("the client's JSON parser and printer for 64-bit integers", () => {
         fc.dictionary(fc.string(), again("tie"), { maxKeys: 4 }),
       ),
     }));
-    fc.assert(
+    await fc.assert(
       fc.property(tie, (value) => {
         expect(printExact(value)).toBe(JSON.stringify(value));
         expect(printExact(value, 2)).toBe(JSON.stringify(value, undefined, 2));
@@ -102,8 +102,8 @@ describe("the client's JSON parser and printer for 64-bit integers", () => {
     );
   });
 
-  it("round-trips any 64-bit bigint", () => {
-    fc.assert(
+  it("round-trips any 64-bit bigint", async () => {
+    await fc.assert(
       fc.property(fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), (value) => {
         expect(BigInt(parseExact(printExact(value)) as bigint)).toBe(value);
       }),

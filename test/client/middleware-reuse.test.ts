@@ -31,7 +31,8 @@ const FRAMEWORKS: Readonly<Record<string, (cost: number, respond: () => Response
   Hono: (cost, respond) => serveHono(new Hono(), cost, respond),
   "a Hono whose `header` changes the handler's response"(cost, respond) {
     const app = new Hono().use((c, next) => {
-      c.header = (name: string, value?: string) => c.res.headers.append(name, value ?? "");
+      const header = (name: string, value?: string) => c.res.headers.append(name, value ?? "");
+      Object.defineProperty(c, "header", { value: header });
       return next();
     });
     return serveHono(app, cost, respond);

@@ -20,7 +20,7 @@ import { memoryCluster } from "./memory-cluster.ts";
 import { denoCommand, Project, type Server } from "./runtimes/launch.ts";
 
 const RUNTIMES: Readonly<Record<string, () => Promise<Server>>> = {
-  "Node.js 20": () => project.node20(),
+  "Node.js": () => project.node(),
   Express: () => project.express(),
   "a Node.js route of Next.js": () => project.next("/nodejs"),
   "an edge route of Next.js": () => project.next("/edge"),

@@ -26,7 +26,7 @@ it("counts each usage event once through power failures, while events are flushe
   let takenBack = 0;
   for (let round = 0; round < 4; round++) {
     // A flush follows an apply within 3 s.
-    for (const endMs = performance.now() + random.between(500, 3_500); performance.now() < endMs; )
+    for (const endMs = performance.now() + random.between(500, 3_500); performance.now() < endMs;)
       await record();
     const underway = record();
     for (const loss of await machines.losePower(random)) takenBack += loss.undoneWrites;

@@ -21,7 +21,7 @@ export async function shrink(input: Buffer, fails: Fails, limits: ShrinkLimits):
   };
   const isOver = (): boolean => tries >= limits.triesMax || performance.now() > deadline;
   let best = input;
-  for (let part = Math.max(1, best.length >> 1); part >= 1 && !isOver(); ) {
+  for (let part = Math.max(1, best.length >> 1); part >= 1 && !isOver();) {
     const shorter = await withoutPart(best, part, { still, isOver });
     if (shorter === undefined) part >>= 1;
     else best = shorter;

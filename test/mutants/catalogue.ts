@@ -156,7 +156,7 @@ function pathsWith(piece: string, sources: Sources): readonly string[] {
   const { paths, ends, text } = all;
   const found: string[] = [];
   const sought = bare(piece);
-  for (let at = text.indexOf(sought); at !== -1; ) {
+  for (let at = text.indexOf(sought); at !== -1;) {
     const file = ends.findIndex((end) => end > at);
     found.push(paths[file] ?? "");
     at = text.indexOf(sought, ends[file]);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ClusterClock } from "../../src/node/decide/clock.ts";
 import { nodeId } from "../../src/raft/index.ts";
@@ -112,7 +112,7 @@ describe("the cluster's time", () => {
     expect(VOTERS.map((id) => clock.aheadOf(id, VOTERS, 60_000))).toEqual([0, 0, 5_000]);
   });
 
-  it("never goes backwards, whatever the nodes' clocks report", () => {
+  it("never goes backwards, whatever the nodes' clocks report", async () => {
     const step = fc.record({
       passedMs: fc.nat(2_000),
       aheadMs: fc.array(fc.option(fc.integer({ min: -DAY, max: DAY }), { nil: undefined }), {
@@ -120,7 +120,7 @@ describe("the cluster's time", () => {
         maxLength: 3,
       }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
         const clock = new ClusterClock();
         let [now, before] = [0, 0];

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { cases } from "../support/cases.ts";
 import { add, ReducerCluster, type Setup } from "./cluster.ts";
@@ -19,7 +19,7 @@ const step = fc.record({
 describe("a write", () => {
   it.each(Object.entries(LIMITS))(
     "is applied on no node if the leader has refused it because %s",
-    (_, setup) => {
+    async (_, setup) => {
       let refused = 0;
       const property = fc.property(fc.array(step, { minLength: 4 }), (steps) => {
         const cluster = new ReducerCluster(3, setup);
@@ -50,7 +50,7 @@ describe("a write", () => {
             expect(table.counter(`k${at}`)?.value).toBe(isApplied ? 1n : undefined);
         }
       });
-      fc.assert(property, { numRuns: 4 + cases(20) });
+      await fc.assert(property, { numRuns: 4 + cases(20) });
       expect(refused).toBeGreaterThan(0);
     },
   );

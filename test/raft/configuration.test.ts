@@ -1,6 +1,6 @@
 /** Property tests of configuration changes, against the definition of a quorum. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   type Configuration,
@@ -80,8 +80,8 @@ function steps(current: Configuration, change: ConfigurationChange): readonly Co
 }
 
 describe("the configurations of a random membership change", () => {
-  it("are all valid, and only the intermediate configuration is joint", () => {
-    fc.assert(
+  it("are all valid, and only the intermediate configuration is joint", async () => {
+    await fc.assert(
       fc.property(anyStep, ([current, change]) => {
         const all = steps(current, change);
         for (const one of all) expect(configurationProblem(one)).toBeUndefined();
@@ -92,8 +92,8 @@ describe("the configurations of a random membership change", () => {
     );
   });
 
-  it("have overlapping quorums from each step to the next (I12)", () => {
-    fc.assert(
+  it("have overlapping quorums from each step to the next (I12)", async () => {
+    await fc.assert(
       fc.property(anyStep, ([current, change]) => {
         const all = steps(current, change).map((one) => smallest(quorums(one)));
         for (let at = 1; at < all.length; at++) {
@@ -116,8 +116,8 @@ describe("the configurations of a random membership change", () => {
     expect(apart).toBe(true);
   });
 
-  it("have a member record for exactly their voters and learners, with updated addresses for moved nodes", () => {
-    fc.assert(
+  it("have a member record for exactly their voters and learners, with updated addresses for moved nodes", async () => {
+    await fc.assert(
       fc.property(anyStep, ([current, change]) => {
         for (const one of steps(current, change)) {
           const named = new Set([...one.voters, ...one.outgoing, ...one.learners]);
@@ -134,8 +134,8 @@ describe("the configurations of a random membership change", () => {
     );
   });
 
-  it("add exactly the removed nodes to the list of removed nodes, and never drop an earlier one", () => {
-    fc.assert(
+  it("add exactly the removed nodes to the list of removed nodes, and never drop an earlier one", async () => {
+    await fc.assert(
       fc.property(anyStep, ([current, change]) => {
         const all = steps(current, change);
         for (let at = 1; at < all.length; at++) {
@@ -151,8 +151,8 @@ describe("the configurations of a random membership change", () => {
     );
   });
 
-  it("end with the voters and learners that were asked for", () => {
-    fc.assert(
+  it("end with the voters and learners that were asked for", async () => {
+    await fc.assert(
       fc.property(anyStep, ([current, { add, promote, remove, move }]) => {
         const last = steps(current, { add, promote, remove, move }).at(-1);
         const voters = [...current.voters, ...promote].filter((id) => !remove.includes(id));

@@ -1,6 +1,6 @@
 /** Quorums, progress, the durability tracker, proposals and read rounds, each against a naive model. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { DurabilityTracker } from "../../src/raft/durability.ts";
 import {
@@ -58,8 +58,8 @@ function isQuorumObviously(configuration: Configuration, set: readonly NodeId[])
 const anySet = fc.subarray(IDS);
 
 describe("in random simple and joint configurations", () => {
-  it("a set of nodes is a quorum exactly if it has a majority of both the old and the new voters, and any two quorums overlap", () => {
-    fc.assert(
+  it("a set of nodes is a quorum exactly if it has a majority of both the old and the new voters, and any two quorums overlap", async () => {
+    await fc.assert(
       fc.property(anyConfiguration, anySet, anySet, (configuration, first, second) => {
         const isOne = (set: readonly NodeId[]): boolean => isQuorum(configuration, (id) => set.includes(id));
         expect(isOne(first)).toBe(isQuorumObviously(configuration, first));
@@ -70,9 +70,9 @@ describe("in random simple and joint configurations", () => {
     expect([0, 1, 2, 3, 4, 5].map(majority)).toEqual([0, 1, 2, 2, 3, 3]);
   });
 
-  it("the index that may be committed is the highest index that a quorum has replicated", () => {
+  it("the index that may be committed is the highest index that a quorum has replicated", async () => {
     const matches = fc.array(fc.nat(9), { minLength: IDS.length, maxLength: IDS.length });
-    fc.assert(
+    await fc.assert(
       fc.property(anyConfiguration, matches, (configuration, values) => {
         const matchOf = (id: NodeId): number => values[IDS.indexOf(id)] ?? 0;
         let best = 0;
@@ -91,8 +91,8 @@ describe("in random simple and joint configurations", () => {
     );
   });
 
-  it("an election is won once a quorum has granted its votes, lost once no quorum is possible, and otherwise pending", () => {
-    fc.assert(
+  it("an election is won once a quorum has granted its votes, lost once no quorum is possible, and otherwise pending", async () => {
+    await fc.assert(
       fc.property(
         anyConfiguration,
         fc.array(fc.constantFrom(true, false, undefined), { minLength: 6, maxLength: 6 }),
@@ -129,9 +129,9 @@ const anyMove = fc.oneof(
 );
 
 describe("the leader's replication progress for a peer", () => {
-  it("never lowers the match index, keeps the next index above it, and respects the in-flight limits, under random sends and responses", () => {
+  it("never lowers the match index, keeps the next index above it, and respects the in-flight limits, under random sends and responses", async () => {
     const max = { messages: 3, bytes: 100 };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(anyMove, { maxLength: 60 }), (moves) => {
         let progress: Progress = initialProgress(index(5));
         let end = 5;
@@ -164,8 +164,8 @@ describe("the leader's replication progress for a peer", () => {
     );
   });
 
-  it("lowers the next index with every rejected probe, so that probing terminates", () => {
-    fc.assert(
+  it("lowers the next index with every rejected probe, so that probing terminates", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 30 }),
         fc.array(fc.nat(40), { minLength: 31, maxLength: 31 }),
@@ -187,12 +187,12 @@ describe("the leader's replication progress for a peer", () => {
 type DiskMove = { readonly do: "append" | "truncate" | "take" | "persist" | "install"; readonly n: number };
 
 describe("the durability tracker", () => {
-  it("reports an entry as durable only if the disk holds that entry, under random appends and truncations", () => {
+  it("reports an entry as durable only if the disk holds that entry, under random appends and truncations", async () => {
     const move: fc.Arbitrary<DiskMove> = fc.record({
       do: fc.constantFrom("append", "append", "truncate", "take", "take", "persist", "install"),
       n: fc.nat(5),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(move, { maxLength: 60 }), (moves) => {
         const meta = initialMeta(buildConfiguration(["a"]));
         const log = new RaftLog(meta, [], { committed: index(0), applied: index(0) });
@@ -258,9 +258,9 @@ describe("the durability tracker", () => {
 });
 
 describe("proposals", () => {
-  it("get exactly one outcome across leader changes: committed if and only if their entry was committed", () => {
+  it("get exactly one outcome across leader changes: committed if and only if their entry was committed", async () => {
     const round = fc.record({ lose: fc.nat(3), win: fc.nat(3), commit: fc.nat(6) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(round, { minLength: 1, maxLength: 12 }), (rounds) => {
         const meta = initialMeta(buildConfiguration(["a"]));
         const log = new RaftLog(meta, [], { committed: index(0), applied: index(0) });
@@ -302,12 +302,12 @@ describe("proposals", () => {
 });
 
 describe("ReadIndex rounds", () => {
-  it("confirm a read only when a quorum responds to heartbeats sent after the read arrived", () => {
+  it("confirm a read only when a quorum responds to heartbeats sent after the read arrived", async () => {
     const anyStep = fc.oneof(
       fc.record({ do: fc.constantFrom("read" as const, "begin" as const, "confirm" as const) }),
       fc.record({ do: fc.constant("answer" as const), from: fc.nat(5), round: fc.nat(6) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(anyConfiguration, fc.array(anyStep, { maxLength: 60 }), (configuration, steps) => {
         const [self = nodeId("a")] = configuration.voters;
         const rounds = new ReadRounds();

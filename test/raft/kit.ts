@@ -415,8 +415,7 @@ export interface Transfer {
 }
 
 type Work =
-  | { readonly kind: "apply"; readonly entries: readonly Entry[] }
-  | { kind: "restore"; meta: SnapshotMeta };
+  { readonly kind: "apply"; readonly entries: readonly Entry[] } | { kind: "restore"; meta: SnapshotMeta };
 
 export interface Node {
   readonly id: NodeId;

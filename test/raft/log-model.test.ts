@@ -1,6 +1,6 @@
 /** `RaftLog` against an array that does the same in the most obvious way. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   type Entry,
@@ -173,8 +173,8 @@ function begin(): [RaftLog, Model] {
 }
 
 describe("the log", () => {
-  it("matches an array model under random appends, truncations, compactions and snapshot installs", () => {
-    fc.assert(
+  it("matches an array model under random appends, truncations, compactions and snapshot installs", async () => {
+    await fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 40 }), (steps) => {
         const [log, model] = begin();
         for (const step of steps) play(log, model, step);
@@ -190,8 +190,8 @@ describe("the log", () => {
     );
   });
 
-  it("returns the same slices, conflict positions and compaction points as a plain array model", () => {
-    fc.assert(
+  it("returns the same slices, conflict positions and compaction points as a plain array model", async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyStep, { maxLength: 30 }),
         fc.nat(25),

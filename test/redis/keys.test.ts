@@ -1,7 +1,7 @@
 /** The mapping of Redis keys to the names of counters. */
 
 import { createHash } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { databasePrefix, parseKey, SINGLE_DATABASE } from "../../src/redis/keys.ts";
 import { bytesOf } from "../../src/redis/replies.ts";
@@ -18,7 +18,7 @@ const piece = fc.oneof(
 const anyKey = fc.array(piece, { maxLength: 4 }).map((pieces) => pieces.join(""));
 const anyDatabase = fc.constantFrom(SINGLE_DATABASE, 0, 1, 15);
 
-it("maps any Redis key to a valid counter name in its database, and leaves a mapped name unchanged", () => {
+it("maps any Redis key to a valid counter name in its database, and leaves a mapped name unchanged", async () => {
   const property = fc.property(anyKey, anyDatabase, (key, database) => {
     const [name, prefix] = [parseKey(key, database), databasePrefix(database)];
     expect(keyProblem(name)).toBeUndefined();
@@ -27,17 +27,17 @@ it("maps any Redis key to a valid counter name in its database, and leaves a map
     expect(parseKey(bytesOf(name.slice(prefix.length)), database)).toBe(name);
     expect(parseKey(`${key}x`, database)).not.toBe(name);
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
 
-it("uses a valid Redis key unchanged as the counter name, unless it has the reserved prefix __db:", () => {
+it("uses a valid Redis key unchanged as the counter name, unless it has the reserved prefix __db:", async () => {
   const property = fc.property(anyKey, (key) => {
     const text = Buffer.from(key, "latin1").toString("utf8");
     if (bytesOf(text) !== key || keyProblem(text) !== undefined) return;
     expect(parseKey(key, SINGLE_DATABASE)).toBe(text);
     if (!text.startsWith("__db:")) expect(parseKey(key, 0)).toBe(text);
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
 
 it.for([

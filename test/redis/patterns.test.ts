@@ -66,7 +66,7 @@ it("KEYS and SCAN find rare matches among 3,500 keys, and each SCAN page examine
   const wanted = ["k0007", "k3007"];
   expect(bulkStrings(await client.ask("KEYS", "k[03]007"))).toEqual(wanted);
   const pages: (readonly string[])[] = [];
-  for (let cursor = "0"; pages.length === 0 || cursor !== "0"; ) {
+  for (let cursor = "0"; pages.length === 0 || cursor !== "0";) {
     const [next = "0", ...found] = bulkStrings(
       await client.ask("SCAN", cursor, "MATCH", "k[03]007", "COUNT", "1000"),
     );

@@ -191,14 +191,6 @@ it("a script succeeds although its thread is suspended for 500 ms, because only 
   expect(calls).toBeGreaterThan(3);
 });
 
-it("stops a slow script at its 250 ms budget even on a Node.js without process.threadCpuUsage", async () => {
-  const measure = Object.getOwnPropertyDescriptor(process, "threadCpuUsage");
-  Reflect.deleteProperty(process, "threadCpuUsage");
-  onTestFinished(() => void Object.defineProperty(process, "threadCpuUsage", measure ?? {}));
-  expect(await reply(INCR)).toBe(":6\r\n");
-  expect(await reply("string.find(string.rep('a', 300), string.rep('a-', 30) .. 'b')")).toMatch(/250 ms/);
-});
-
 it("math.random stays within bounds that exceed 32 bits", async () => {
   const source = `local seen = {}
     for _ = 1, 200 do seen[math.random(2^40, 2^40 + 2) - 2^40] = 1 end

@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import type { Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { RedisConnection } from "../../chaos/index.ts";
 import { MemoryService } from "../api/kits/memory-service.ts";
@@ -113,7 +113,7 @@ describe("a Redis connection to an overloaded node", () => {
   it("has no further command shed once two of its commands have been unanswered together", async () => {
     const seen = { shed: 0, pipelines: 0 };
     const isShed = (reply: string): boolean => reply.startsWith("-OVERLOADED");
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(command, { minLength: 2, maxLength: 8 }),
       fc.array(turns, { minLength: 1, maxLength: 4 }),
       async (commands, delays) => {

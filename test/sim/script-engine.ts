@@ -49,7 +49,7 @@ export function runRound(
 ): readonly GroupResult[] {
   const attempt = new Attempt(round, cutoff);
   const tasks = attempt.tasks();
-  for (let step = tasks.next(); step.done !== true; ) {
+  for (let step = tasks.next(); step.done !== true;) {
     const { source, input, seed } = step.value;
     const id = Number(input?.args[0]);
     const result = execute({ id, program: source as ProgramName, seed, call: toRedisCall(step.value) });

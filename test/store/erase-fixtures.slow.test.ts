@@ -46,7 +46,7 @@ class Eraser {
       invoicedTo: undefined,
       isLate: () => false,
     });
-    for (let step = steps.next(); ; ) {
+    for (let step = steps.next(); ;) {
       if (step.done) return step.value;
       if (step.value.kind === "read") {
         const { answers, ...position } = await this.#store.query([step.value.query]);

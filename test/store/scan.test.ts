@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { compileGlob } from "../../src/base/index.ts";
 import type { CounterRow } from "../../src/state-machine/index.ts";
@@ -37,8 +37,8 @@ const anyGlob = fc.option(fc.constantFrom("*", "a*", "items:*:1", "*é*", "[ab]?
 });
 
 describe("a scan of counters by key prefix and glob", () => {
-  it("returns each matching counter once across pages, sorted by key or by value", () => {
-    fc.assert(
+  it("returns each matching counter once across pages, sorted by key or by value", async () => {
+    await fc.assert(
       fc.property(
         anyRows,
         anyPrefix,
@@ -55,7 +55,7 @@ describe("a scan of counters by key prefix and glob", () => {
               return (a.value - b.value) * sign < 0n ? -1 : 1;
             });
           const found: CounterRow[] = [];
-          for (let more = true; more; ) {
+          for (let more = true; more;) {
             const answer = scan(rows, { kind: "scan", prefix, match, order, after: found.at(-1), limit });
             if (answer.kind !== "scan") throw new Error("a scan is answered by a scan");
             found.push(...answer.rows);
@@ -70,8 +70,8 @@ describe("a scan of counters by key prefix and glob", () => {
     );
   });
 
-  it("that limits the counters examined per page stays within that limit, and still finds every match", () => {
-    fc.assert(
+  it("that limits the counters examined per page stays within that limit, and still finds every match", async () => {
+    await fc.assert(
       fc.property(
         anyRows,
         anyPrefix,
@@ -158,8 +158,8 @@ describe("a scan of counters by key prefix and glob", () => {
 });
 
 describe("a sum over a key prefix", () => {
-  it("gives the same total and subtotals per key segment as a naive implementation, and does not overflow at 64 bits", () => {
-    fc.assert(
+  it("gives the same total and subtotals per key segment as a naive implementation, and does not overflow at 64 bits", async () => {
+    await fc.assert(
       fc.property(
         anyRows,
         anyPrefix,
@@ -196,8 +196,8 @@ describe("a sum over a key prefix", () => {
 });
 
 describe("a selection by keys and globs", () => {
-  it("returns each named or matching counter once, in key order", () => {
-    fc.assert(
+  it("returns each named or matching counter once, in key order", async () => {
+    await fc.assert(
       fc.property(
         anyRows,
         fc.array(anyKey, { maxLength: 4 }),

@@ -65,7 +65,7 @@ async function killAfter(lines: number, ...args: readonly string[]): Promise<Tol
 /** Where the applies of the program end that begins at `from`: up to the first beyond `to`. */
 function endsOfApplies(from: number, to: number): number[] {
   const ends = [from];
-  for (let at = from; at <= to; ) {
+  for (let at = from; at <= to;) {
     at += 1 + (at % 5);
     ends.push(at);
   }

@@ -189,7 +189,7 @@ describe("paging through the counters while 100,000 new counters are in memory b
         }
       };
       const keys: string[] = [];
-      for (let isFull = true; isFull; ) {
+      for (let isFull = true; isFull;) {
         const page = table.list("", keys.at(-1), PAGE_ROWS);
         if (page === undefined) {
           // The scan that takes over waits for a flush.

@@ -51,7 +51,7 @@ describe("the state store", () => {
       configurationIndex: 0,
     });
     const got = [];
-    for (let at = 0; at < entries.length; ) {
+    for (let at = 0; at < entries.length;) {
       const count = 1 + (at % 7);
       got.push(...(await state.apply(entries.slice(at, at + count), true)).outcomes);
       at += count;
@@ -142,7 +142,7 @@ describe("the state store", () => {
       const wanted = sorted.filter((key) => key.startsWith(prefix));
       for (const limit of [1, 3, 16, 100]) {
         const found: string[] = [];
-        for (let more = true; more; ) {
+        for (let more = true; more;) {
           const { answers } = await state.query([{ kind: "list", prefix, after: found.at(-1), limit }]);
           const [answer] = answers;
           if (answer?.kind !== "list") throw new Error("a list is answered by a list");

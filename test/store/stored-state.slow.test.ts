@@ -1,6 +1,6 @@
 /** The working set over SQLite, compared with the working set over the fake disk. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
 import { applyPayload, compareKeys, type Item } from "../../src/state-machine/index.ts";
@@ -12,9 +12,9 @@ import { cases } from "../support/cases.ts";
 import { SteppedFlush } from "./stepped-flush.ts";
 
 describe("the write-back cache over SQLite", () => {
-  it("gives the same outcomes, totals and counters as the in-memory model, however flushes interleave", () => {
+  it("gives the same outcomes, totals and counters as the in-memory model, however flushes interleave", async () => {
     const steps = fc.array(fc.constantFrom("flush", "begin", "write", "end", "wait"), { minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(anyHistoryOfAnyFormat, steps, fc.constantFrom(100, 10_000), (history, steps, bytesMax) => {
         const late = new SteppedFlush(bytesMax);
         const { table, database } = late;
@@ -95,9 +95,9 @@ describe("the write-back cache over SQLite", () => {
 });
 
 describe("compareKeys", () => {
-  it("orders any two strings as their UTF-8 bytes do, even where the UTF-16 order differs", () => {
+  it("orders any two strings as their UTF-8 bytes do, even where the UTF-16 order differs", async () => {
     const unit = fc.constantFrom("a", "b", "\u0800", "\uD7FF", "\uE000", "\uFFFD", "\u{10000}", "\u{1F600}");
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit }), fc.string({ unit }), (one, other) => {
         const order = Buffer.compare(Buffer.from(one), Buffer.from(other));
         expect(Math.sign(compareKeys(one, other))).toBe(order);

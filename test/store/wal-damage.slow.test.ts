@@ -61,7 +61,7 @@ function appendsOf(bytes: Buffer): { readonly starts: readonly number[]; readonl
   const starts: number[] = [];
   const seed = appendSeed(bytes);
   let at = SEGMENT_HEADER_BYTES;
-  for (; at < bytes.length; ) {
+  for (; at < bytes.length;) {
     const append = readAppend(bytes, at, seed);
     if (append.kind === "unwritten") break;
     if (append.kind !== "append") throw new Error("the fixture is damaged");

@@ -1,6 +1,6 @@
 /** Any valid text. `fc.string` with whole Unicode first makes a table of all characters, which takes a second. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const SURROGATES = { first: 0xd800, last: 0xdfff } as const;
 

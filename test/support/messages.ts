@@ -14,12 +14,12 @@ export const SNAPSHOT = "messages.snap.json";
 type Value = string | number | bigint | RegExp;
 
 declare module "vitest" {
-  interface Matchers<T> {
+  interface Matchers<R, T> {
     /**
      * Matches a string or an error whose text contains each of the values, and otherwise equals the snapshot of this
      * name. With `-u`, any text that contains the values matches, so do not use it to search a list or to poll.
      */
-    toBeMessage(name: string, ...values: readonly Value[]): T;
+    toBeMessage(name: string, ...values: readonly Value[]): R;
   }
 }
 

@@ -1,7 +1,7 @@
 /** Runs for each test file. */
 
 import { getRequestListener } from "@hono/node-server";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeEach, expect, TestRunner } from "vitest";
 import { unknownKeys } from "../../src/client/connection/unknown-keys.ts";
 import { cases, SEED } from "./cases.ts";

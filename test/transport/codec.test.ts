@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
 import { crc32c } from "../../src/base/index.ts";
@@ -7,6 +7,7 @@ import { decodePacket, encodeFrame, MESSAGE_CODES } from "../../src/transport/co
 import { FRAME_HEADER_BYTES } from "../../src/transport/frame.ts";
 import type { Packet } from "../../src/transport/index.ts";
 import { cases } from "../support/cases.ts";
+import { sample } from "../support/sample.ts";
 import { encodePacket } from "./encode-packet.ts";
 import { announcement, MESSAGE_KINDS, message, onePacketOfEachKind, otherPackets } from "./samples.ts";
 
@@ -23,8 +24,8 @@ function why(value: unknown): string {
 }
 
 describe("the codec of packets between nodes", () => {
-  it.each(MESSAGE_KINDS)("round-trips random %s messages", (kind) => {
-    fc.assert(
+  it.each(MESSAGE_KINDS)("round-trips random %s messages", async (kind) => {
+    await fc.assert(
       fc.property(message(kind), (drawn) => {
         const packet: Packet = { kind: "raft", message: drawn };
         expect(decodePacket(encodePacket(packet))).toEqual(packet);
@@ -34,9 +35,11 @@ describe("the codec of packets between nodes", () => {
   });
 
   it.each(
-    [...otherPackets, announcement()].map((packets) => [fc.sample(packets, 1)[0]?.kind, packets] as const),
-  )("round-trips random %s packets", (_, arbitrary) => {
-    fc.assert(
+    [...otherPackets, announcement()].map(
+      (packets) => [sample(packets, { seed: 1, numRuns: 1 })[0]?.kind, packets] as const,
+    ),
+  )("round-trips random %s packets", async (_, arbitrary) => {
+    await fc.assert(
       fc.property(arbitrary, (packet) => {
         expect(decodePacket(encodePacket(packet))).toEqual(packet);
       }),
@@ -44,8 +47,8 @@ describe("the codec of packets between nodes", () => {
     );
   });
 
-  it("frames a payload with its length and checksum", () => {
-    fc.assert(
+  it("frames a payload with its length and checksum", async () => {
+    await fc.assert(
       fc.property(anyPacket, (packet) => {
         const frame = encodeFrame(packet);
         const payload = frame.subarray(FRAME_HEADER_BYTES);
@@ -57,8 +60,8 @@ describe("the codec of packets between nodes", () => {
     );
   });
 
-  it("never throws on random bytes, and any packet that it decodes round-trips", () => {
-    fc.assert(
+  it("never throws on random bytes, and any packet that it decodes round-trips", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         // Three bytes can happen to be a ping.
         const decoded = decodePacket(bytes);
@@ -71,9 +74,9 @@ describe("the codec of packets between nodes", () => {
     );
   });
 
-  it("either rejects a payload with a flipped bit or decodes a packet that round-trips", () => {
+  it("either rejects a payload with a flipped bit or decodes a packet that round-trips", async () => {
     const payloads = onePacketOfEachKind("n1", "n2").map(encodePacket);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...payloads), fc.nat(), (payload, at) => {
         const flipped = Uint8Array.from(payload);
         const bit = at % (flipped.length * 8);

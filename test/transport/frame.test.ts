@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { FRAME_HEADER_BYTES, FrameReader, toFrame } from "../../src/transport/frame.ts";
 import { cases } from "../support/cases.ts";
@@ -24,8 +24,8 @@ function read(reader: FrameReader, chunks: readonly Buffer[]): { got: Buffer[]; 
 }
 
 describe("the frame reader", () => {
-  it("finds the same frames however the stream is cut into chunks", () => {
-    fc.assert(
+  it("finds the same frames however the stream is cut into chunks", async () => {
+    await fc.assert(
       fc.property(payloads, fc.array(fc.nat(), { maxLength: 30 }), (list, cuts) => {
         const stream = Buffer.concat(list.map(toFrame));
         const { got, fault } = read(new FrameReader(300), pieces(stream, cuts));
@@ -36,8 +36,8 @@ describe("the frame reader", () => {
     );
   });
 
-  it("returns the frames before a flipped bit, and none from there on", () => {
-    fc.assert(
+  it("returns the frames before a flipped bit, and none from there on", async () => {
+    await fc.assert(
       fc.property(
         payloads.filter((list) => list.length > 0),
         fc.nat(),

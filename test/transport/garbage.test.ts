@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import { VERSIONS } from "../../src/transport/handshake.ts";
 import { requires } from "../support/capability.ts";
@@ -77,7 +77,7 @@ async function welcomed(): Promise<RawPeer> {
 describe("invalid input on the peer port", () => {
   it("random bytes before the HTTP upgrade close only that connection", async () => {
     await fc.assert(
-      fc.asyncProperty(fc.uint8Array({ minLength: 1, maxLength: 300 }), async (bytes) => {
+      fc.property(fc.uint8Array({ minLength: 1, maxLength: 300 }), async (bytes) => {
         b.heard.notices.length = 0;
         const peer = await RawPeer.dial(b.transport.port);
         // A request may be cut off anywhere and still be one in the making; the end of it decides.
@@ -162,20 +162,16 @@ describe("invalid input on the peer port", () => {
 
   it("random bytes between the HTTP upgrade and the handshake close the connection, and one message is logged", async () => {
     await fc.assert(
-      fc.asyncProperty(
-        fc.uint8Array({ minLength: 1, maxLength: 300 }),
-        fc.boolean(),
-        async (bytes, framed) => {
-          b.heard.notices.length = 0;
-          const peer = await RawPeer.dial(b.transport.port);
-          peer.socket.write(UPGRADE);
-          await peer.head();
-          peer.socket.end(framed ? frame(bytes) : bytes);
-          await peer.end();
-          await until(() => b.heard.notices.length > 0);
-          expect(b.heard.notices).toHaveLength(1);
-        },
-      ),
+      fc.property(fc.uint8Array({ minLength: 1, maxLength: 300 }), fc.boolean(), async (bytes, framed) => {
+        b.heard.notices.length = 0;
+        const peer = await RawPeer.dial(b.transport.port);
+        peer.socket.write(UPGRADE);
+        await peer.head();
+        peer.socket.end(framed ? frame(bytes) : bytes);
+        await peer.end();
+        await until(() => b.heard.notices.length > 0);
+        expect(b.heard.notices).toHaveLength(1);
+      }),
       { numRuns: cases(60) },
     );
     expect(b.heard.packets).toEqual([]);
@@ -207,19 +203,15 @@ describe("invalid input on the peer port", () => {
 
   it("random bytes on an established link close it, are logged as a bad frame, and deliver no packet", async () => {
     await fc.assert(
-      fc.asyncProperty(
-        fc.uint8Array({ minLength: 1, maxLength: 300 }),
-        fc.boolean(),
-        async (bytes, framed) => {
-          b.heard.notices.length = 0;
-          const peer = await welcomed();
-          // Unframed, fewer than eight bytes are still a frame in the making: enough follow to end that.
-          peer.socket.write(framed ? frame(bytes) : Buffer.concat([bytes, Buffer.alloc(FRAME_MAX + 8)]));
-          await peer.end();
-          await until(() => b.heard.notices.length > 0);
-          expect(b.heard.notices[0]?.event).toBe("badFrame");
-        },
-      ),
+      fc.property(fc.uint8Array({ minLength: 1, maxLength: 300 }), fc.boolean(), async (bytes, framed) => {
+        b.heard.notices.length = 0;
+        const peer = await welcomed();
+        // Unframed, fewer than eight bytes are still a frame in the making: enough follow to end that.
+        peer.socket.write(framed ? frame(bytes) : Buffer.concat([bytes, Buffer.alloc(FRAME_MAX + 8)]));
+        await peer.end();
+        await until(() => b.heard.notices.length > 0);
+        expect(b.heard.notices[0]?.event).toBe("badFrame");
+      }),
       { numRuns: cases(60) },
     );
     expect(b.heard.packets).toEqual([]);
@@ -230,7 +222,7 @@ describe("invalid input on the peer port", () => {
     const packets = onePacketOfEachKind("n3", "n2");
     const frames = packets.map((packet) => frame(encodePacket(packet)));
     await fc.assert(
-      fc.asyncProperty(fc.nat(frames.length - 1), fc.nat(), async (which, at) => {
+      fc.property(fc.nat(frames.length - 1), fc.nat(), async (which, at) => {
         b.heard.packets.length = 0;
         b.heard.notices.length = 0;
         const peer = await welcomed();

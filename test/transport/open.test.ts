@@ -2,7 +2,7 @@ import { execFile } from "node:child_process";
 import { createServer } from "node:net";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, describe, expect, it } from "vitest";
 import { isLoopback } from "../../src/base/index.ts";
 import { nodeId } from "../../src/raft/index.ts";
@@ -117,9 +117,9 @@ describe("opening the transport between nodes", () => {
     }
   });
 
-  it("parses host:port addresses, including IPv6, and rejects malformed addresses", () => {
+  it("parses host:port addresses, including IPv6, and rejects malformed addresses", async () => {
     expect(parseAddress("[::1]:4100")).toEqual({ host: "::1", port: 4100 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.domain(), fc.integer({ min: 1, max: 65_535 }), (host, port) => {
         expect(parseAddress(`${host}:${port}`)).toEqual({ host, port });
       }),

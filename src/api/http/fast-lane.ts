@@ -273,7 +273,7 @@ function parseHeaders(lines: string, previous: readonly Field[] = []): Headers |
   const fields: Field[] = [];
   const headers: IncomingHttpHeaders = {};
   const rawHeaders: string[] = [];
-  for (let at = 0; at < lines.length; ) {
+  for (let at = 0; at < lines.length;) {
     const field = parseField(lines, at, previous[fields.length]);
     if (field === undefined || headers[field.name] !== undefined) return undefined;
     fields.push(field);

@@ -37,7 +37,7 @@ export async function waitForRanges(
     return { spans, span: spans.next().value };
   });
   // Holds of both signs can move a counter into its range and out again, so the latest first fit is not enough.
-  for (let time = at.time; ; ) {
+  for (let time = at.time; ;) {
     const start = time;
     for (const counter of counters) {
       while (counter.span !== undefined && counter.span.until <= time)

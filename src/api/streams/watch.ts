@@ -32,8 +32,7 @@ export const WATCH_LIMITS: WatchLimits = {
 
 /** Selects one counter, or all counters whose key begins with `prefix`. */
 export type WatchFilter =
-  | { readonly kind: "key"; readonly key: string }
-  | { readonly kind: "prefix"; readonly prefix: string };
+  { readonly kind: "key"; readonly key: string } | { readonly kind: "prefix"; readonly prefix: string };
 
 type ChangesResult = Extract<ReadResult, { readonly kind: "answer" }>;
 type Changes = Extract<ChangesResult["answer"], { readonly kind: "changes" }>;

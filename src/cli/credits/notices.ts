@@ -33,7 +33,7 @@ export const noticesCommand: Command = command({
     explainingErrors(parsed, terminal, "list the notices", async () => {
       const [{ notices }, { json }] = [createClient(parsed.values), parsed.values];
       let { cursor, limit: left = Infinity } = parsed.values;
-      for (let more = true; more && left > 0; ) {
+      for (let more = true; more && left > 0;) {
         const page = await notices.page({ cursor, limit: Math.min(left, PAGE_MAX) });
         if (page.gap) terminal.error("Warning: notices may be missing here, because they have expired.");
         for (const notice of page.notices) {

@@ -7,28 +7,16 @@ const GROUPED_ITEMS_MAX = 250_000;
 
 type Chunks<Item> = AsyncIterable<readonly Item[]>;
 
-/** Returns the items of each key in their order. The groups are in the order of their first items. */
-export function groupBy<Item>(items: Iterable<Item>, toKey: (item: Item) => string): Map<string, Item[]> {
-  const groups = new Map<string, Item[]>();
-  for (const item of items) {
-    const key = toKey(item);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [item]);
-    else group.push(item);
-  }
-  return groups;
-}
-
 /** Moves the items of each key together, within long stretches of the file. */
 export async function* inGroups<Item>(chunks: Chunks<Item>, toKey: (item: Item) => string): Chunks<Item> {
   let stretch: Item[] = [];
   for await (const chunk of chunks) {
     for (const item of chunk) stretch.push(item);
     if (stretch.length < GROUPED_ITEMS_MAX) continue;
-    yield [...groupBy(stretch, toKey).values()].flat();
+    yield [...Map.groupBy(stretch, toKey).values()].flat();
     stretch = [];
   }
-  yield [...groupBy(stretch, toKey).values()].flat();
+  yield [...Map.groupBy(stretch, toKey).values()].flat();
 }
 
 export async function* toBatches<Item extends { readonly identity: string }>(

@@ -8,7 +8,6 @@
 
 import { DAY_MS, PAGE_MAX } from "../../base/index.ts";
 import { type RaftallyClient, type RecordedEvent, Refused } from "../../client/index.ts";
-import { groupBy } from "./batches.ts";
 import { Concurrency } from "./concurrency.ts";
 import { derivePrefix, type ImportedEvent, isDerivedId } from "./usage-events.ts";
 import { findOpenPeriods, type OpenPeriod } from "./usage-periods.ts";
@@ -79,13 +78,13 @@ export class ChangedRows {
         this.#slots.set(slot, added);
       }
     }
-    return [...groupBy(this.#missing.values(), ({ slot }) => slot)]
+    return [...Map.groupBy(this.#missing.values(), ({ slot }) => slot)]
       .flatMap(([slot, missing]) => this.#compare(this.#slots.get(slot) ?? [], missing))
       .sort((a, b) => a.row.line - b.row.line);
   }
 
   #compare(added: readonly ImportedEvent[], missing: readonly StoredRow[]): ChangedRow[] {
-    return [...groupBy(added, ({ traits }) => traits).values()].flatMap((rows) => {
+    return [...Map.groupBy(added, ({ traits }) => traits).values()].flatMap((rows) => {
       const [sample] = rows;
       const imported = missing.filter(
         (one) =>
@@ -125,7 +124,7 @@ export class ChangedRows {
     let unknown = batch.filter((row) => this.#findPeriod(row) === undefined);
     await this.#readCounters(batch.map((row) => ({ subject: row.subject, period: this.#findPeriod(row) })));
     while (unknown.length > 0) {
-      const groups = [...groupBy(unknown, (row) => this.#guessPeriod(row)).values()];
+      const groups = [...Map.groupBy(unknown, (row) => this.#guessPeriod(row)).values()];
       const asked = groups.flatMap((rows) => rows.slice(0, 1));
       const periods = await findOpenPeriods(this.#client, this.#file.policy, asked);
       await this.#readCounters(asked.map(({ subject }, index) => ({ subject, period: periods[index] })));

@@ -41,7 +41,7 @@ export async function withFurtherDoubts(
 ): Promise<ImportError> {
   const doubts = [first];
   const silent = { ...terminal, error: () => undefined };
-  for (let [error, values] = [first, given]; Object.keys(assume(error, values)).length > 0; ) {
+  for (let [error, values] = [first, given]; Object.keys(assume(error, values)).length > 0;) {
     values = { ...values, ...assume(error, values), dryRun: true, skipBadRows: true };
     const next = await action({ source: source.as(values.encoding), values, terminal: silent }).catch(
       (failure) => {

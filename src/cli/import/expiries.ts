@@ -115,8 +115,7 @@ function normalizeTime(text: string, order: DateOrder | undefined): string {
 }
 
 type ParsedTime =
-  | { readonly at: number; readonly local?: number }
-  | { readonly why: string; readonly advice: string };
+  { readonly at: number; readonly local?: number } | { readonly why: string; readonly advice: string };
 
 /** Dates without a time repeat in most rows of a file. A full cache is emptied. */
 const DATES_CACHED_MAX = 10_000;

@@ -82,8 +82,7 @@ export function watchSecrets(
 
 /** The secrets that were read from the files, or the reason why they are invalid. */
 type FileState =
-  | { readonly secret: string; readonly next: string | undefined }
-  | { readonly problem: string };
+  { readonly secret: string; readonly next: string | undefined } | { readonly problem: string };
 
 async function readSecrets(values: SecretValues): Promise<FileState> {
   const read = await preloadFiles([values.secretFile, values.nextSecretFile]);

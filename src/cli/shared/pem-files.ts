@@ -2,16 +2,10 @@
 
 import { X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import tls from "node:tls";
 import { StartRefusal, systemReason } from "./output.ts";
 
-/** @throws {StartRefusal} if the file is invalid, or if Node.js is too old for --tls-ca. */
+/** @throws {StartRefusal} if the file is invalid. */
 export async function readAuthorities(path: string): Promise<string> {
-  if (typeof tls.setDefaultCACertificates !== "function") {
-    throw new StartRefusal(
-      `--tls-ca needs Node.js 22.19, 24.5 or newer; with this one, set NODE_EXTRA_CA_CERTS=${path} instead`,
-    );
-  }
   const text = await readText(path, "--tls-ca");
   orRefuse(
     () => new X509Certificate(text),

@@ -1,6 +1,5 @@
 /**
- * Decodes a response that a proxy has compressed, as the `fetch` of Node.js does. `DecompressionStream` lacks zstd, and in
- * Node.js 20 also Brotli.
+ * Decodes a response that a proxy has compressed, as the `fetch` of Node.js does. `DecompressionStream` lacks zstd.
  */
 
 /** The limit of `fetch`. Each decoder allocates its own buffers. */
@@ -15,14 +14,12 @@ interface Decoder extends AsyncIterable<Uint8Array> {
   end(): void;
 }
 type Factory = (options?: object) => Decoder;
-type Zlib = Readonly<Record<`create${"Gunzip" | "Inflate" | "BrotliDecompress"}`, Factory>> & {
-  readonly createZstdDecompress?: Factory;
-};
+type Zlib = Readonly<
+  Record<`create${"Gunzip" | "Inflate" | "BrotliDecompress" | "ZstdDecompress"}`, Factory>
+>;
 
 /** Unlike an import, this is invisible to the bundlers of browser builds. */
 const runtime = (globalThis as { readonly process?: { getBuiltinModule?(name: string): unknown } }).process;
-/** False before Node.js 20.16. */
-export const CAN_DECOMPRESS: boolean = runtime?.getBuiltinModule !== undefined;
 
 /** Returns the body unchanged if `contentEncoding` has an unknown coding. */
 export function decompress(

@@ -3,7 +3,7 @@
  * `fetch` goes into web streams and other objects that the client does not need.
  */
 
-import { CAN_DECOMPRESS, decompress } from "./decompress.ts";
+import { decompress } from "./decompress.ts";
 import {
   type Abort,
   BUFFERED_BYTES_MAX,
@@ -71,7 +71,7 @@ export function dispatchTransport(
 ): Transport {
   const fallback = fetchTransport(fetchFn);
   return (base, request, abort) => {
-    const dispatcher = request.streamed || !CAN_DECOMPRESS ? undefined : findDispatcher();
+    const dispatcher = request.streamed ? undefined : findDispatcher();
     if (dispatcher === undefined) return fallback(base, request, abort);
     return new Promise((resolve, reject) => {
       const { method, path, body } = request;

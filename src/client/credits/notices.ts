@@ -47,7 +47,7 @@ export class Notices {
       if (!(error instanceof Unavailable)) throw error;
       await onUnavailable?.(error);
     };
-    for (let { cursor } = options; !isAborted(); ) {
+    for (let { cursor } = options; !isAborted();) {
       const page = await this.page({ ...options, ...(signal && { signal }), limit, cursor }).catch(recover);
       if (page?.gap) await (onGap ?? warnOfGap)();
       for (const notice of page?.notices ?? []) if (!isAborted()) yield notice;

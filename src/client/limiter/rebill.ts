@@ -35,7 +35,7 @@ export async function rebillAll(
   OPTIONS.rebillAll.check(options);
   const fields = { plan: options.plan, at: formatTime(options.at, "at"), dryRun: formatFlag(options.dryRun) };
   let all: RebilledRows = { rows: [] };
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const request = { method: "POST", path: path + formatQuery({ ...fields, cursor }) } as const;
     const { next, ...page } = await sendStep(
       sender,
@@ -59,7 +59,7 @@ export async function sumWriteOff(
   const { plan, subject } = options;
   const max = options.max === undefined ? undefined : `${int64("max", options.max)}`;
   let totals: WriteOff = { subjects: 0, amount: 0n };
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const request = { method: "GET", path: path + formatQuery({ max, plan, subject, cursor }) } as const;
     const { subjects, amount, next } = await sendStep(
       sender,

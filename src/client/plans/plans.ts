@@ -94,7 +94,7 @@ export class Plans {
   ): AsyncGenerator<FoundSubjects["subjects"][number], void, void> {
     OPTIONS.call.check(options);
     const query = `/v1/subjects?plan=${pathSegment("the name of a plan", name)}&limit=${PAGE_MAX}`;
-    for (let path: string | undefined = query; path !== undefined; ) {
+    for (let path: string | undefined = query; path !== undefined;) {
       const page: FoundSubjects = await this.#requests.read(
         { method: "GET", path, headers: {} },
         options,

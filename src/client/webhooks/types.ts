@@ -32,5 +32,4 @@ export type WebhookMessage = { readonly id: string } & (
 
 /** The headers of the Fetch API, or of Node.js, whose names are in lower case. */
 export type WebhookHeaders =
-  | { get(name: string): string | null }
-  | Readonly<Record<string, string | readonly string[] | undefined>>;
+  { get(name: string): string | null } | Readonly<Record<string, string | readonly string[] | undefined>>;

@@ -51,7 +51,7 @@ export class KeyPager {
   async #seek(source: Source, page: number): Promise<Position> {
     let position: Position = { prefix: 0 };
     let stride = PAGE_MAX / PAGE_ROWS;
-    for (let left = page - 1; left > 0 && position.prefix < this.#scope.prefixes.length; ) {
+    for (let left = page - 1; left > 0 && position.prefix < this.#scope.prefixes.length;) {
       const pages = Math.min(left, stride);
       const { merged, next } = await this.#take(source, position, pages * PAGE_ROWS);
       if (pages > 1 && merged > 0) stride = 1;

@@ -17,8 +17,7 @@ export interface Report extends Pick<ClusterEvent, "node" | "peer"> {
 
 /** How the page saw a leader fail. An `isolated` leader reported that it did not reach a majority. */
 type Fault =
-  | { readonly kind: "down" | "silent" }
-  | { readonly kind: "isolated"; readonly from: readonly string[] };
+  { readonly kind: "down" | "silent" } | { readonly kind: "isolated"; readonly from: readonly string[] };
 
 interface Leadership {
   readonly id: string;

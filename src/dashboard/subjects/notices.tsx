@@ -21,7 +21,7 @@ export function NoticesCard(): VNode {
     "notices",
     async (client, options) => {
       const notices: Notice[] = [];
-      for (let page = { cursor: start.current, more: true }; page.more; ) {
+      for (let page = { cursor: start.current, more: true }; page.more;) {
         const next = await client.notices.page({ ...options, cursor: page.cursor, limit: PAGE_MAX });
         notices.push(...next.notices);
         const passed = notices.length === 0 ? next : notices.splice(0, notices.length - ROWS_MAX).at(-1);

@@ -12,7 +12,7 @@ export async function readStatementLines(
   signal: AbortSignal,
 ): Promise<string[]> {
   const lines = ["event,label,by,at,recordedAt"];
-  for (let cursor: string | undefined; ; ) {
+  for (let cursor: string | undefined; ;) {
     const page = await client.events(key, { limit: PAGE_MAX, cursor, signal });
     if (page.revision === 0) throw new Error("the period has expired or was deleted.");
     if (page.count > EVENTS_MAX)

@@ -25,8 +25,7 @@ import type {
 } from "../service/index.ts";
 
 export type ClusterChange =
-  | MembershipRequest
-  | { readonly kind: "raise"; readonly version: number; readonly databases?: true };
+  MembershipRequest | { readonly kind: "raise"; readonly version: number; readonly databases?: true };
 
 export interface LeaderView {
   /** The current configuration, which may be uncommitted. */

@@ -31,8 +31,7 @@ export interface BacklogMeasure {
 export interface ThreadUse {
   /** The time that the thread's event loop has not been idle. */
   readonly activeSeconds: number;
-  /** The CPU time of the thread; undefined if Node.js cannot report it. */
-  readonly cpuSeconds: number | undefined;
+  readonly cpuSeconds: number;
 }
 
 /** An event in the stream of `GET /v1/cluster/events`. */

@@ -1,8 +1,7 @@
 import tls from "node:tls";
 
 /**
- * Trusts the authorities in `certificates` and no others, for all connections of this thread from now on. Needs Node.js
- * 22.19 or 24.5.
+ * Trusts the authorities in `certificates` and no others, for all connections of this thread from now on.
  * @param certificates - one or more certificates in PEM format.
  * @throws if a certificate cannot be parsed.
  */

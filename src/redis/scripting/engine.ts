@@ -5,12 +5,7 @@
  * script therefore leaves nothing behind, neither in the counters nor in the interpreter.
  */
 
-import {
-  type GroupResult,
-  type ScriptEngine,
-  type ScriptRound,
-  threadCpuUsage,
-} from "../../node/service/index.ts";
+import type { GroupResult, ScriptEngine, ScriptRound } from "../../node/service/index.ts";
 import { Attempt, type Cutoff } from "./attempt.ts";
 import { REPLY_BYTES_MAX, REPLY_DEPTH_MAX } from "./driver.ts";
 import { failRound } from "./failed-round.ts";
@@ -48,7 +43,7 @@ export class LuaScriptEngine implements ScriptEngine {
       const interruption = await this.#interpreter.run(attempt.tasks(), isSupervised ? undefined : timeoutMs);
       if (interruption === undefined) return attempt.results;
       const { position, used } = attempt;
-      const { user, system } = threadCpuUsage(attempt.cpuAtStart);
+      const { user, system } = process.threadCpuUsage(attempt.cpuAtStart);
       const hasBegun = position >= 0 && position !== cutoff?.scripts;
       if (interruption === "time" && (!hasBegun || user + system < CPU_MS * 1_000)) {
         // The machine was busy, or the process was paused.

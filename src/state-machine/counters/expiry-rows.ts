@@ -178,7 +178,7 @@ export class ExpiryRows {
     const found = [...changed].flatMap((id) =>
       compareKeys(id, start) > 0 ? (this.hold(set, id) ?? []) : [],
     );
-    for (let [from, wanted] = [start, limit]; wanted > 0; ) {
+    for (let [from, wanted] = [start, limit]; wanted > 0;) {
       const page = this.#stored.range(BY_MEMBER, [set, from], Math.max(limit, HOLDS_PAGE_MIN));
       const current = page.filter((row) => !changed.has(expiryMember(row)));
       found.push(...current);
@@ -197,7 +197,7 @@ export class ExpiryRows {
         const row = this.hold(set, id);
         if (row !== undefined) yield row;
       }
-    for (let after = ["", ""]; ; ) {
+    for (let after = ["", ""]; ;) {
       const page = this.#stored.range(ALL_HOLDS, after);
       for (const row of page) {
         after = [row.key, expiryMember(row)];

@@ -69,7 +69,7 @@ export interface Field {
 
 /** Allocates nothing for the other fields, because a log entry can change a large hash thousands of times. */
 export function findField(hash: SmallValue, name: string): Field {
-  for (let start = 1; start < hash.length; ) {
+  for (let start = 1; start < hash.length;) {
     const middle = textEnd(hash, start);
     const end = textEnd(hash, middle);
     if (middle - start - 2 === name.length && hash.startsWith(name, start + 2))

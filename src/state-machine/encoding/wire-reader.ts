@@ -130,7 +130,7 @@ class WireReader {
 /** Decodes valid UTF-8 (RFC 3629) that does not start with a byte order mark (see wire.ts). */
 function decodeUtf8(bytes: readonly number[]): string | undefined {
   const points: number[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     let point = bytes[at++] as number;
     if (point >= 0x80) {
       if (point < 0xc0 || point >= 0xf8) return undefined;

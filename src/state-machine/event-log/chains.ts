@@ -135,7 +135,7 @@ export function searchChain(
 ): number | undefined {
   let [links, ordinal]: [readonly number[], number] = [chain.links, chain.length + 1];
   const ordinalAt = (level: number): number => ordinal - 1 - ((ordinal - 1) % FAN_OUT ** level);
-  for (let found: number | undefined; ; ) {
+  for (let found: number | undefined; ;) {
     const level = links.findLastIndex((serial, at) => matches(serial, ordinalAt(at)));
     if (level < 0) return found;
     found = links[level] as number;

@@ -122,7 +122,7 @@ export class LogRows {
 
   /** Call this only before the first change. */
   *storedFrom(first: number): Generator<LogRow> {
-    for (let after: number | undefined = first - 1; after !== undefined; ) {
+    for (let after: number | undefined = first - 1; after !== undefined;) {
       const page: readonly LogRow[] = this.#stored.range(BY_SERIAL, [after]);
       yield* page;
       after = page.at(-1)?.serial;

@@ -72,7 +72,7 @@ export function listBlocks(
   const suffix = blockPosition("");
   const subjects: string[] = [];
   let last = after ?? "";
-  for (let examined = 0; ; ) {
+  for (let examined = 0; ;) {
     const keys = source.page({ table: "limit_states" }, prefix, `${prefix}${last}\0`);
     if (keys.length === 0) return { kind, subjects, more: false };
     for (const key of keys) {

@@ -106,7 +106,7 @@ export class RuleRows extends PackedRows {
   }
 
   *deletedPolicies(): Generator<Policy> {
-    for (let after: string | undefined = ""; after !== undefined; ) {
+    for (let after: string | undefined = ""; after !== undefined;) {
       const rows = this.page(DELETED_SET, after, POLICIES_MAX);
       for (const { id, values } of rows) yield decodePolicy(id.slice(0, id.lastIndexOf(" ")), values);
       after = rows[POLICIES_MAX - 1]?.id;

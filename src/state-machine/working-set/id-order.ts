@@ -31,7 +31,7 @@ export class IdOrder {
   page(after: string, limit: number, exists: (id: string) => boolean): readonly string[] {
     const ranges = this.#ranges;
     const found: string[] = [];
-    for (let at = this.#find(after); at < ranges.length && found.length < limit; ) {
+    for (let at = this.#find(after); at < ranges.length && found.length < limit;) {
       const range = ranges[at] as IdRange;
       const upper = split(range);
       if (upper !== undefined) {

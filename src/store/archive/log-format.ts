@@ -99,7 +99,7 @@ export function decodeEntries(frame: Frame): Entry[] {
   let last = frame.after;
   try {
     const bytes = frame.body.length === 0 ? frame.body : inflateRawSync(frame.body);
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = at + ENTRY_HEADER_BYTES + bytes.readUInt32LE(at + 9);
       if (end > bytes.length) throw new BackupError("damaged", message);
       const body = decodeBody(bytes[at], bytes.subarray(at + ENTRY_HEADER_BYTES, end));

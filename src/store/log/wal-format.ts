@@ -420,7 +420,7 @@ function putMeta(into: Buffer, at: number, meta: SnapshotMeta): number {
  */
 export function decodeRecords(payload: Buffer): LogRecord[] {
   const records: LogRecord[] = [];
-  for (let at = 0; at < payload.length; ) {
+  for (let at = 0; at < payload.length;) {
     if (at + RECORD_HEADER_BYTES > payload.length) throw new MalformedRecord("a record header is truncated");
     const start = at + RECORD_HEADER_BYTES;
     const end = start + payload.readUInt32LE(at + 1);

@@ -71,7 +71,7 @@ export function* readEntries(
   const seed = appendSeed(bytes);
   const entries: Entry[] = [];
   let pausedAt = 0;
-  for (let at = SEGMENT_HEADER_BYTES; at < bytes.length; ) {
+  for (let at = SEGMENT_HEADER_BYTES; at < bytes.length;) {
     const read = readAppend(bytes, at, seed);
     // If the segment is damaged, discard even the entries decoded so far: the unreadable write may have replaced them.
     if (read.kind !== "append") return [];

@@ -84,7 +84,7 @@ export async function* loadChunks(
   through: number = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<readonly Entry[]> {
   const last = Math.min(through, unloaded.index + entries.length);
-  for (let at = after; at < last; ) {
+  for (let at = after; at < last;) {
     const loaded =
       at < unloaded.index
         ? await load(index(at + 1), index(Math.min(last, unloaded.index)))

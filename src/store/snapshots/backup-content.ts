@@ -12,7 +12,7 @@ export async function* readChunks(
   file: FileHandle,
   length: number = Number.POSITIVE_INFINITY,
 ): AsyncGenerator<Buffer, undefined> {
-  for (let at = 0; at < length; ) {
+  for (let at = 0; at < length;) {
     const chunk = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, length - at));
     const { bytesRead } = await file.read(chunk, 0, chunk.length, at);
     if (bytesRead === 0) return;

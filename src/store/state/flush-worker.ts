@@ -73,7 +73,7 @@ function replyTo(request: FlushRequest): FlushReply {
     return {};
   } catch (error) {
     const { name, message, code, syscall } = error as NodeJS.ErrnoException;
-    return { error: { name, message, code, ...(syscall === undefined ? {} : { syscall }) } };
+    return { error: { name, message, code, syscall } };
   }
 }
 

@@ -393,7 +393,7 @@ function copyFile(from: string, to: string): { readonly bytes: number; readonly 
   const fd = openSync(to, "wx", 0o640);
   try {
     const read = readWhole(from, (chunk) => {
-      for (let at = 0; at < chunk.length; ) at += writeSync(fd, chunk, at);
+      for (let at = 0; at < chunk.length;) at += writeSync(fd, chunk, at);
     });
     fsyncSync(fd);
     return read;

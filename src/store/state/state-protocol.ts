@@ -91,7 +91,7 @@ export function unpackEntries(packed: PackedEntries): Entry[] {
   const buffer = packed[0];
   const view = new DataView(buffer);
   const entries: Entry[] = [];
-  for (let at = 0; at < buffer.byteLength; ) {
+  for (let at = 0; at < buffer.byteLength;) {
     const data = new Uint8Array(buffer, at + HEAD_BYTES, view.getFloat64(at + 32, true));
     entries.push({
       kind: "command",

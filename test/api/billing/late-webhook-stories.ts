@@ -545,7 +545,7 @@ addStory(
     expect(await billed()).toMatchObject({ overage: 300 });
     const overages: bigint[] = [];
     const steps = new Delivery(hook, { tickMs: 1, monotonic: () => 0, wallClock: () => 0 }).run();
-    for (let step = steps.next().value; step && step.kind !== "wait"; ) {
+    for (let step = steps.next().value; step && step.kind !== "wait";) {
       for (const { message, onEnd } of step.kind === "post" ? step.posts : []) {
         if (message.kind === "period") overages.push(message.row.overage);
         onEnd(undefined);

@@ -227,7 +227,7 @@ describe("listing the changes", () => {
       const count = limit === 1 ? 3 : 209;
       for (let max = 1; max <= count; max++) await api.ok("PUT", ACME, { max });
       const ids: unknown[] = [];
-      for (let cursor: unknown = ""; cursor !== undefined; ) {
+      for (let cursor: unknown = ""; cursor !== undefined;) {
         const page = await api.get(`/v1/changes?limit=${limit}${cursor && `&cursor=${cursor}`}`);
         const changes = page["changes"] as Fields[];
         expect(changes.length).toBeGreaterThan(0);

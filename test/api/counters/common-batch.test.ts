@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseBatch, parseCommonBatch } from "../../../src/api/routes/counters/batch.ts";
 import { type Batch, changesOf } from "../../../src/state-machine/index.ts";
@@ -53,9 +53,9 @@ const text = fc
   );
 
 describe("the fast parser for simple batches", () => {
-  it("agrees with the general parser on every random body that it accepts", () => {
+  it("agrees with the general parser on every random body that it accepts", async () => {
     let common = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(text, (body) => {
         const batch = parseCommonBatch(body);
         if (batch === undefined) return;
@@ -67,7 +67,7 @@ describe("the fast parser for simple batches", () => {
     expect(common).toBeGreaterThan(least(100));
   });
 
-  it("agrees with the general parser on repeated operations, varied spacing and braces in keys", () => {
+  it("agrees with the general parser on repeated operations, varied spacing and braces in keys", async () => {
     const pieces = fc.constantFrom(
       '{"key":"a"}',
       '{"key":"a" }',
@@ -81,7 +81,7 @@ describe("the fast parser for simple batches", () => {
       '{"key":"ab"}',
     );
     const repeated = fc.array(pieces, { minLength: 1, maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(repeated, (operations) => {
         const body = `{"operations":[${operations.join(",")}]}`;
         const batch = parseCommonBatch(body);

@@ -156,7 +156,7 @@ describe("the list of a counter's events", () => {
     const totals = { value: 1_115, recorded: 15, held: 1_000, unexplained: 100, count: 5 };
     for (const [order, expected] of [["oldest", ids] as const, ["newest", ids.toReversed()] as const]) {
       const listed: unknown[] = [];
-      for (let cursor: unknown = ""; cursor !== undefined; ) {
+      for (let cursor: unknown = ""; cursor !== undefined;) {
         const page = await bench.get(
           `/v1/counters/a/events?limit=2&order=${order}${cursor && `&cursor=${cursor}`}`,
         );

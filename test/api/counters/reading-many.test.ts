@@ -22,7 +22,7 @@ async function keysOf(path: string): Promise<string[]> {
 /** All pages, one after the other. */
 async function follow(path: string): Promise<string[]> {
   const keys: string[] = [];
-  for (let next: string | undefined = ""; next !== undefined; ) {
+  for (let next: string | undefined = ""; next !== undefined;) {
     const cursor: string = next === "" ? "" : `&cursor=${next}`;
     const page = await bodyOf(await get(bench, `${path}${cursor}`));
     keys.push(...(page.counters ?? []).map(({ key }) => key));

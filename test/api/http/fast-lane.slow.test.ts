@@ -35,7 +35,7 @@ const MADE_ID = /(?<=x-request-id: |"instance":")[0-9a-f]{8}-[0-9a-z]+/i;
 async function conversation(port: number, input: Uint8Array): Promise<readonly string[]> {
   const socket = connect(port, "127.0.0.1");
   const chunks: Buffer[] = [];
-  socket.on("data", (chunk) => chunks.push(chunk)).on("error", () => undefined);
+  socket.on("data", (chunk: Buffer) => chunks.push(chunk)).on("error", () => undefined);
   const closed = once(socket, "close");
   const heard = Promise.race([once(socket, "data"), closed]);
   socket.write(input);

@@ -1,7 +1,7 @@
 /** Callers retry a refused request without an idempotency key, so a refusal must change nothing, whichever limit has caused it. */
 
 import { setImmediate as nextTurn } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { RedisConnection } from "../../../chaos/index.ts";
 import { serveApi } from "../../../src/api/index.ts";
@@ -165,29 +165,25 @@ async function sendHttp(port: number, write: HttpWrite, hasOrigin: boolean): Pro
 describe("an HTTP request", () => {
   it.each(Object.keys(STAGES) as Stage[])("has changed nothing if it is refused %s", async (stage) => {
     let refused = 0;
-    const property = fc.asyncProperty(
-      fc.array(httpRequest, { minLength: 1 }),
-      hits,
-      async (requests, pattern) => {
-        const { turns, ...limits } = createLimits(stage, pattern, "http");
-        const { api, service, errors, fatal } = makeBench({ turns });
-        service.time = Date.now();
-        const first = service.index;
-        const server = await serveApi(api, { host: "127.0.0.1", port: 0, ...limits });
-        try {
-          const outcomes = await Promise.all(
-            requests.map(({ kind, hasOrigin }, at) =>
-              sendHttp(server.port, REQUESTS[kind](`k${at}`), hasOrigin),
-            ),
-          );
-          refused += await expectOnlyServedWrites(service, first, outcomes.flat());
-          expect([...errors, ...fatal]).toEqual([]);
-        } finally {
-          vi.restoreAllMocks();
-          await server.close(0);
-        }
-      },
-    );
+    const property = fc.property(fc.array(httpRequest, { minLength: 1 }), hits, async (requests, pattern) => {
+      const { turns, ...limits } = createLimits(stage, pattern, "http");
+      const { api, service, errors, fatal } = makeBench({ turns });
+      service.time = Date.now();
+      const first = service.index;
+      const server = await serveApi(api, { host: "127.0.0.1", port: 0, ...limits });
+      try {
+        const outcomes = await Promise.all(
+          requests.map(({ kind, hasOrigin }, at) =>
+            sendHttp(server.port, REQUESTS[kind](`k${at}`), hasOrigin),
+          ),
+        );
+        refused += await expectOnlyServedWrites(service, first, outcomes.flat());
+        expect([...errors, ...fatal]).toEqual([]);
+      } finally {
+        vi.restoreAllMocks();
+        await server.close(0);
+      }
+    });
     const everyKind = httpRequestsOfEveryKind();
     await fc.assert(property, { numRuns: 1 + cases(15), examples: [[everyKind, [true]]] });
     expect(refused).toBeGreaterThan(0);
@@ -231,7 +227,7 @@ describe("a Redis command", () => {
         minLength: 1,
         maxLength: 4,
       });
-      const property = fc.asyncProperty(clients, hits, async (writes, pattern) => {
+      const property = fc.property(clients, hits, async (writes, pattern) => {
         const service = new MemoryService();
         const first = service.index;
         const server = await serveMemory({ service, ...createLimits(stage, pattern, "redis") });

@@ -59,7 +59,7 @@ function sampleOf(line: string): Sample {
   if (match === null) throw new Error(`no sample: ${line}`);
   const [, name = "", labelText = "", text = ""] = match;
   const labels: Record<string, string> = {};
-  for (let rest = labelText; rest !== ""; ) {
+  for (let rest = labelText; rest !== "";) {
     const label = LABEL.exec(rest);
     if (label === null) throw new Error(`no labels: ${line}`);
     const [whole, key = "", value = ""] = label;

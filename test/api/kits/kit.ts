@@ -133,7 +133,7 @@ export class RawConnection {
   /** @param target a port on this machine, or an open socket. */
   constructor(target: number | Socket) {
     this.socket = typeof target === "number" ? connect(target, "127.0.0.1") : target;
-    this.socket.on("data", (chunk) => {
+    this.socket.on("data", (chunk: Buffer) => {
       this.#received = Buffer.concat([this.#received, chunk]);
       this.#wake();
     });

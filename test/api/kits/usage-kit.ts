@@ -46,7 +46,7 @@ export class UsageBench extends LimitBench {
   /** The rows of all pages of `GET /v1/usage` for the policy `tokens`. */
   async usage(parameters: string = ""): Promise<Fields[]> {
     const rows: Fields[] = [];
-    for (let cursor = ""; ; ) {
+    for (let cursor = ""; ;) {
       const page = await this.get(`/v1/usage?policy=tokens${parameters}${cursor}`);
       rows.push(...(page["usage"] as Fields[]));
       if (page["next"] === undefined) return rows;

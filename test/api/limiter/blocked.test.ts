@@ -14,7 +14,7 @@ const lockOut = (subject: string) => api.admitted({ policy: "login", subject }, 
 
 async function listAll(limit = 100): Promise<unknown[]> {
   const rows: unknown[] = [];
-  for (let cursor = ""; ; ) {
+  for (let cursor = ""; ;) {
     const { subjects, next } = await api.get(`/v1/policies/login/blocked?limit=${limit}${cursor}`);
     expect((subjects as unknown[]).length).toBeLessThanOrEqual(limit);
     rows.push(...(subjects as unknown[]));

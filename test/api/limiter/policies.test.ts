@@ -86,7 +86,7 @@ describe("per-subject overrides of a policy", () => {
     const subjects = ["a:b", "a%3Ab", "x/y", "\n", "ü".repeat(300)];
     for (const subject of subjects) await api.put(`api/subjects/${encodeURIComponent(subject)}`, { max: 1 });
     const listed: unknown[] = [];
-    for (let query: string | undefined = ""; query !== undefined; ) {
+    for (let query: string | undefined = ""; query !== undefined;) {
       const page = await api.ok("GET", `${PATH}/subjects?limit=2${query}`);
       listed.push(...(page["overrides"] as Fields[]).map(({ subject }) => subject));
       query = page["next"] === undefined ? undefined : `&cursor=${page["next"]}`;

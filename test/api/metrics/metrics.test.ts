@@ -242,17 +242,6 @@ it("60 ms of busy work raises the event loop's active-seconds and CPU-seconds me
   expect((await cpu()) - cpuBefore).toBeGreaterThanOrEqual(0.06);
 });
 
-it("omits the thread CPU metrics instead of reporting 0 if Node.js cannot measure them", async () => {
-  const measure = Object.getOwnPropertyDescriptor(process, "threadCpuUsage");
-  expect(measure).toBeDefined();
-  Reflect.deleteProperty(process, "threadCpuUsage");
-  onTestFinished(() => void Object.defineProperty(process, "threadCpuUsage", measure ?? {}));
-  const families = await scrape();
-  expect(numberOf(families, "raftally_event_loop_active_seconds_total")).toBeDefined();
-  expect(samplesOf(families, "raftally_event_loop_cpu_seconds_total")).toEqual([]);
-  expect(samplesOf(families, "raftally_http_thread_cpu_seconds_total")).toEqual([]);
-});
-
 describe("a latency histogram in /metrics", () => {
   it("for event loop delay gets one sample every 2 ms, starting with the first scrape", async () => {
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "performance"] });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
 import { NumberToken, parseJson } from "../../../src/api/request/json.ts";
@@ -17,7 +17,7 @@ describe("parseJson", () => {
     expect(() => parseJson(text)).toThrow('the field "a" is given twice');
   });
 
-  it("refuses random JSON exactly if a search finds a duplicate name", () => {
+  it("refuses random JSON exactly if a search finds a duplicate name", async () => {
     const gap = fc.constantFrom("", "", " ", "\n");
     const name = fc.constantFrom('"a"', '"b"', '"\\u0061"', '"__proto__"', '"\\":"');
     const { json } = fc.letrec<{ json: string }>((nested) => ({
@@ -30,7 +30,7 @@ describe("parseJson", () => {
           .map((fields) => `{${fields.map((parts) => parts.join("")).join()}}`),
       ),
     }));
-    fc.assert(
+    await fc.assert(
       fc.property(json, (text) => {
         if (duplicateName(text) === undefined) parseJson(text);
         else expect(() => parseJson(text)).toThrow("is given twice");

@@ -1,6 +1,6 @@
 /** No input causes a server error, and a refusal never changes anything. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { serveApi } from "../../../src/api/index.ts";
 import { keyProblem } from "../../../src/state-machine/index.ts";
@@ -133,7 +133,7 @@ describe("a random request", () => {
     const someBody = fc.oneof(fc.constantFrom("", "{}", '{"by":-3}'), bodyText);
     const method = fc.constantFrom("POST", "POST", "POST", "GET", "DELETE", "PUT", "HEAD");
     await fc.assert(
-      fc.asyncProperty(method, path, someHeaders, someBody, async (verb, target, given, body) => {
+      fc.property(method, path, someHeaders, someBody, async (verb, target, given, body) => {
         const withBody = verb !== "GET" && verb !== "HEAD";
         const init = withBody ? { body: Buffer.from(body) } : {};
         const all = { ...AS_OPERATOR, ...(withBody ? { "Content-Type": "application/json" } : {}), ...given };
@@ -149,7 +149,7 @@ describe("a random request", () => {
   it("with a malformed increment or batch body never gets a 5xx, and changes nothing if it is refused", async () => {
     const bench = makeBench();
     await fc.assert(
-      fc.asyncProperty(bodyText, fc.boolean(), async (body, batch) => {
+      fc.property(bodyText, fc.boolean(), async (body, batch) => {
         await expectAllOrNothing(bench, () => post(bench, batch ? "/v1/batch" : INCREMENT, { body }));
       }),
       { numRuns: cases(1_500) },
@@ -181,7 +181,7 @@ describe("a random request", () => {
     }
     try {
       await fc.assert(
-        fc.asyncProperty(fc.array(damage, { minLength: 12, maxLength: 12 }), async (damages) => {
+        fc.property(fc.array(damage, { minLength: 12, maxLength: 12 }), async (damages) => {
           await Promise.all(damages.map(sendDamaged));
         }),
         { numRuns: cases(30) },
@@ -202,7 +202,7 @@ describe("a random 64-bit integer", () => {
   it("is stored and incremented by another one without rounding, or the increment gets 409 if the sum overflows", async () => {
     const bench = makeBench();
     await fc.assert(
-      fc.asyncProperty(int64, int64, async (start, by) => {
+      fc.property(int64, int64, async (start, by) => {
         const set = `{"operations":[{"op":"set","key":"n","value":${start}}]}`;
         expect((await post(bench, "/v1/batch", { body: set })).status).toBe(200);
         const response = await post(bench, "/v1/counters/n/increment", { body: `{"by":${by}}` });
@@ -224,7 +224,7 @@ describe("a random valid key", () => {
     const key = anyText({ minLength: 1, maxLength: 40 }).filter((text) => keyProblem(text) === undefined);
     const seen = new Map<string, number>();
     await fc.assert(
-      fc.asyncProperty(key, async (name) => {
+      fc.property(key, async (name) => {
         const response = await post(bench, `/v1/counters/${encodeURIComponent(name)}/increment`);
         const count = (seen.get(name) ?? 0) + 1;
         seen.set(name, count);

@@ -1,12 +1,12 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseTimestamp } from "../../../src/api/request/expiry.ts";
 import { formatTimestamp } from "../../../src/api/steps/response-bodies.ts";
 import { cases, ownSeed } from "../../support/cases.ts";
 
 describe("parseTimestamp", () => {
-  it("parses the ISO strings of Date, with any UTC offset", () => {
-    fc.assert(
+  it("parses the ISO strings of Date, with any UTC offset", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 253_402_300_799_999 }),
         fc.integer({ min: -839, max: 839 }),
@@ -23,10 +23,10 @@ describe("parseTimestamp", () => {
     );
   });
 
-  it("parses the timestamp formats of Python, Go and PostgreSQL", () => {
+  it("parses the timestamp formats of Python, Go and PostgreSQL", async () => {
     const nanos = fc.tuple(fc.nat(999_999_999), fc.nat(9)).map(([ns, zeros]) => ns - (ns % 10 ** zeros));
     const quarters = fc.integer({ min: -48, max: 56 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 2e11 }), nanos, quarters, (seconds, ns, zone) => {
         const [date, time] = new Date((seconds + zone * 900) * 1_000).toISOString().split(/[T.]/);
         const offset =
@@ -96,10 +96,10 @@ describe("formatTimestamp", () => {
     },
   );
 
-  it("returns the same text as Date.toISOString for random sequences of times around midnight, whichever time it formatted before", () => {
+  it("returns the same text as Date.toISOString for random sequences of times around midnight, whichever time it formatted before", async () => {
     const start = fc.integer({ min: -99_999_990, max: 2_932_890 }).map((day) => day * 86_400_000);
     const offset = fc.oneof(fc.integer({ min: -1e8, max: 1e8 }), fc.constantFrom(-1, -0.5, 0, 0.5));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(start, fc.constant(0)), fc.array(offset), (midnight, offsets) => {
         const times = offsets.map((ms) => midnight + ms);
         expect(times.map(formatTimestamp)).toEqual(times.map((ms) => new Date(ms).toISOString()));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { splitUsualCalls } from "../../../src/api/request/shared-call.ts";
 import { CALLS_MAX } from "../../../src/base/index.ts";
@@ -130,7 +130,7 @@ it("/v1/calls accepts 256 calls in a request and counts each in the metrics, but
   );
 });
 
-it("the fast parser for /v1/calls bodies returns the same calls as JSON.parse for every randomly edited body that it accepts", () => {
+it("the fast parser for /v1/calls bodies returns the same calls as JSON.parse for every randomly edited body that it accepts", async () => {
   const text = JSON.stringify({
     calls: [
       { path: INCREMENT, headers: {}, body: { by: -12 } },
@@ -151,7 +151,7 @@ it("the fast parser for /v1/calls bodies returns the same calls as JSON.parse fo
         JSON.parse(edited),
       );
   });
-  fc.assert(property, { seed: 1, numRuns: 5_000 });
+  await fc.assert(property, { seed: 1, numRuns: 5_000 });
 });
 
 it("a usage event gets the same result whether its field order selects the fast body parser or the general one", async () => {
@@ -167,7 +167,7 @@ it("a usage event gets the same result whether its field order selects the fast 
     label: text("l".repeat(64), "l".repeat(65)),
   };
   const events = fc.record(fields, { requiredKeys: ["policy", "subject", "event"] });
-  for (const { policy, subject, by, event, label } of fc.sample(events, { seed: 1, numRuns: 300 })) {
+  for (const { policy, subject, by, event, label } of await fc.sample(events, { seed: 1, numRuns: 300 })) {
     const [expected] = await run(other, [{ path: "/v1/usage", body: { label, event, by, subject, policy } }]);
     const [result] = await run(usual, [{ path: "/v1/usage", body: { policy, subject, by, event, label } }]);
     expect({ ...result?.body, instance: "" }).toEqual({ ...expected?.body, instance: "" });

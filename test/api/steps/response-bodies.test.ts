@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { batchText } from "../../../src/api/steps/response-bodies.ts";
 import { INT64_MAX } from "../../../src/base/index.ts";
@@ -10,10 +10,10 @@ import { cases } from "../../support/cases.ts";
 const AT = { index: 12, term: 3 };
 
 describe("the JSON response to a batch of increments", () => {
-  it("has each operation's key, revision and value, with exact digits beyond 2^53", () => {
+  it("has each operation's key, revision and value, with exact digits beyond 2^53", async () => {
     const start = fc.constantFrom(0n, -3n, 2n ** 53n - 2n, INT64_MAX - 40n);
     const one = fc.record({ key: fc.constantFrom("a", 'quoted "é"'), by: fc.constantFrom(1n, -2n, 5n) });
-    fc.assert(
+    await fc.assert(
       fc.property(start, fc.array(one, { minLength: 1, maxLength: 8 }), (value, adds) => {
         const table = new MemoryTable();
         apply(table, set("a", value), { limits: WIDE });

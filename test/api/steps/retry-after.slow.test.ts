@@ -1,6 +1,6 @@
 /** The `Retry-After` of LIMIT_REACHED. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { nodeId } from "../../../src/raft/index.ts";
 import type { Change } from "../../../src/state-machine/index.ts";
@@ -239,25 +239,20 @@ it("Retry-After is the first second at which the retry of a random refused batch
   );
   const operations = fc.array(operation, { minLength: 1, maxLength: 3 });
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(counter, { maxLength: 2 }),
-      holds,
-      operations,
-      async (counters, held, asked) => {
-        restart();
-        await prepare(...counters, ...held.map((hold, at) => ({ ...hold, once: `${at}` })));
-        const attempt = () => batch(asked, { "Idempotency-Key": "k" });
-        const response = await attempt();
-        if (response.status === 200) return;
-        const waitMs = await waitOf(Promise.resolve(response));
-        let succeededMs: number | undefined;
-        for (let ms = 1_000; ms <= 6_000 && succeededMs === undefined; ms += 1_000) {
-          bench.service.time = START + ms;
-          if ((await attempt()).status === 200) succeededMs = ms;
-        }
-        expect(waitMs).toBe(succeededMs);
-      },
-    ),
+    fc.property(fc.array(counter, { maxLength: 2 }), holds, operations, async (counters, held, asked) => {
+      restart();
+      await prepare(...counters, ...held.map((hold, at) => ({ ...hold, once: `${at}` })));
+      const attempt = () => batch(asked, { "Idempotency-Key": "k" });
+      const response = await attempt();
+      if (response.status === 200) return;
+      const waitMs = await waitOf(Promise.resolve(response));
+      let succeededMs: number | undefined;
+      for (let ms = 1_000; ms <= 6_000 && succeededMs === undefined; ms += 1_000) {
+        bench.service.time = START + ms;
+        if ((await attempt()).status === 200) succeededMs = ms;
+      }
+      expect(waitMs).toBe(succeededMs);
+    }),
     { numRuns: cases(300) },
   );
 });

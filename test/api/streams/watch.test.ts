@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, describe, expect, it } from "vitest";
 import { type ApiOptions, type ApiServer, serveApi } from "../../../src/api/index.ts";
 import type { Change } from "../../../src/state-machine/index.ts";
@@ -122,7 +122,7 @@ describe("a watch (the stream of counter changes)", () => {
   it("resumes from any revision after a reconnect, without gap or duplicate", async () => {
     const bench = await serve({ watch: { pollMs: 1 } });
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.record({ key: fc.constantFrom("a", "b", "c"), reconnect: fc.boolean() }), {
           maxLength: 30,
         }),
@@ -319,7 +319,7 @@ describe("a watch (the stream of counter changes)", () => {
       expect(reader.status).toBe(200);
       reader.close();
       // The node hears of it a moment later.
-      for (let probe = await EventReader.open(`${bench.url}/v1/watch`); ; ) {
+      for (let probe = await EventReader.open(`${bench.url}/v1/watch`); ;) {
         const { status } = probe;
         probe.close();
         if (status === 200) break;

@@ -509,7 +509,7 @@ it.for([0, 5_000])(
       wallClock: clock,
     }).run();
     let lagMs = 0;
-    for (let step = steps.next().value; step && service.time < end; ) {
+    for (let step = steps.next().value; step && service.time < end;) {
       let result: unknown;
       if (step.kind === "wait") service.time += step.ms;
       if (step.kind === "write") result = await service.write(step.command);

@@ -71,7 +71,7 @@ class Service {
   /** Runs all operations, and at the end reads every counter while nothing else is in progress. */
   run(): readonly Call[] {
     const { operations, clients, keys } = this.#demand;
-    for (let begun = 0; begun < operations; ) {
+    for (let begun = 0; begun < operations;) {
       if (this.#waiting < clients && this.#prng.chance(0.6)) {
         this.#begin();
         begun++;

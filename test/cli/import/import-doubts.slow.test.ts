@@ -3,7 +3,7 @@
 import { hash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { FORMATS, formatLines } from "../../../src/cli/shared/formats.ts";
 import type { RaftallyClient } from "../../../src/client/index.ts";
@@ -294,7 +294,7 @@ describe("an import of counters", () => {
       minKeys: 1,
       noNullPrototype: true,
     });
-    const restores = fc.asyncProperty(stored, async (wanted) => {
+    const restores = fc.property(stored, async (wanted) => {
       const rows = Object.entries(wanted).map(([name, value]) => ({ key: name, value: BigInt(value) }));
       rows.sort((a, b) => Buffer.compare(Buffer.from(a.key), Buffer.from(b.key)));
       let exported = "";

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseExpiry as parseInApi } from "../../../src/api/index.ts";
 import { type ExpiryOptions, parseExpiry, parseTime } from "../../../src/cli/import/expiries.ts";
@@ -18,10 +18,10 @@ function read(text: string, options: ExpiryOptions = {}, column = "expires"): un
 }
 
 describe("an imported expiry timestamp", () => {
-  it("parses to the same instant with any UTC offset, separator or Unix time unit", () => {
+  it("parses to the same instant with any UTC offset, separator or Unix time unit", async () => {
     const quarters = fc.integer({ min: -48, max: 56 });
     const marks = fc.tuple(fc.constantFrom("T", " "), fc.constantFrom("", " "), fc.constantFrom("", ":"));
-    fc.assert(
+    await fc.assert(
       fc.property(instant, quarters, marks, (at, ahead, [middle, space, colon]) => {
         const local = new Date(at + ahead * 900_000).toISOString().slice(0, -1).replace("T", middle);
         const offset = new Date(Math.abs(ahead) * 900_000).toISOString().slice(11, 16).replace(":", colon);
@@ -33,14 +33,14 @@ describe("an imported expiry timestamp", () => {
     );
   });
 
-  it("without an offset is read as local time in the given zone", () => {
+  it("without an offset is read as local time in the given zone", async () => {
     const zones = ["Europe/Berlin", "America/Santiago", "Australia/Lord_Howe", "Asia/Kathmandu"].map(
       (zone) => ({
         zone,
         clock: new Intl.DateTimeFormat("sv", { timeZone: zone, dateStyle: "short", timeStyle: "medium" }),
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(instant, fc.constantFrom(...zones), (ms, { zone, clock }) => {
         const at = ms - (ms % 1_000);
         const parsed = parseExpiry(clock.format(at), "expires", { zone });
@@ -52,10 +52,10 @@ describe("an imported expiry timestamp", () => {
     );
   });
 
-  it("with random date and time fields is accepted by the importer exactly if the HTTP API accepts it, and as the same instant", () => {
+  it("with random date and time fields is accepted by the importer exactly if the HTTP API accepts it, and as the same instant", async () => {
     const pad = (max: number): fc.Arbitrary<string> =>
       fc.nat(max).map((part) => String(part).padStart(2, "0"));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.tuple(pad(99), pad(13), pad(32), pad(25), pad(61), pad(61)), ([y, m, d, h, min, s]) => {
         const text = `20${y}-${m}-${d}T${h}:${min}:${s}Z`;
         const wanted = parseInApi(text);
@@ -137,14 +137,14 @@ describe("an imported date with an English month name", () => {
       expect(read(text, { zone: "UTC", dateOrder })).toEqual(wanted);
   });
 
-  it("is the same local time as its numeric form, for an expiry and for an event", () => {
+  it("is the same local time as its numeric form, for an expiry and for an event", async () => {
     const formats = ["en-US", "en-GB"].flatMap((locale) =>
       (["medium", "long", "full"] as const).map(
         (dateStyle) => new Intl.DateTimeFormat(locale, { timeZone: "UTC", dateStyle, timeStyle: "medium" }),
       ),
     );
     const zone = "Europe/Berlin";
-    fc.assert(
+    await fc.assert(
       fc.property(instant, fc.constantFrom(...formats), (at, format) => {
         const named = format.format(at);
         const numeric = new Date(at).toISOString().slice(0, 19);
@@ -169,8 +169,8 @@ describe("a spreadsheet's serial date", () => {
 });
 
 describe("an imported TTL", () => {
-  it("in ms is converted to a duration that the API parses to the same value", () => {
-    fc.assert(
+  it("in ms is converted to a duration that the API parses to the same value", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 3_155_760_000_000 }), (afterMs) => {
         expect(parseInApi(String(read(String(afterMs), { expiresFormat: "ttl-ms" })))).toEqual({ afterMs });
       }),
@@ -195,10 +195,10 @@ describe("an imported TTL", () => {
 
 it.each(["dmy", "mdy", undefined] as const)(
   "a date with points and a two-digit year is read like one with slashes (--date-order %s)",
-  (dateOrder) => {
+  async (dateOrder) => {
     const part = fc.integer({ min: 1, max: 31 });
     const time = fc.constantFrom("", " 14:30", ", 2:30 PM");
-    fc.assert(
+    await fc.assert(
       fc.property(part, part, fc.integer({ min: 10, max: 99 }), time, (first, second, year, rest) => {
         const parse = (separator: string) =>
           parseExpiry([first, second, year].join(separator) + rest, "", { zone: "UTC", dateOrder });

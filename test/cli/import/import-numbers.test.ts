@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { FRACTION, NO_NUMBER, ROUNDED, readNumber, valueIn } from "../../../src/cli/import/numbers.ts";
 import { cases, ownSeed } from "../../support/cases.ts";
@@ -33,9 +33,9 @@ describe("a number imported with --scale, which multiplies it into an integer,",
     expect(scaled(text, scale)).toBe(wanted);
   });
 
-  it("loses its rounding error, and gives the exact scaled sum, if it is the floating-point sum of two amounts", () => {
+  it("loses its rounding error, and gives the exact scaled sum, if it is the floating-point sum of two amounts", async () => {
     const units = fc.integer({ min: 0, max: 10 ** 12 });
-    fc.assert(
+    await fc.assert(
       fc.property(units, units, fc.constantFrom(8, 100, 1_000, 10 ** 9), (a, b, scale) => {
         const sum = a / scale + b / scale;
         for (const text of [String(sum), sum.toExponential(16)])
@@ -45,9 +45,9 @@ describe("a number imported with --scale, which multiplies it into an integer,",
     );
   });
 
-  it("is rounded to an integer only if its relative error is at most 1e-15", () => {
+  it("is rounded to an integer only if its relative error is at most 1e-15", async () => {
     const error = fc.bigInt({ min: -20n, max: 20n }).filter((tenths) => tenths !== -10n);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.bigInt({ min: 1n, max: 10n ** 14n }), error, (cents, tenths) => {
         const digits = String(cents * (10n ** 16n + tenths)).padStart(19, "0");
         const text = `${digits.slice(0, -18)}.${digits.slice(-18)}`;
@@ -120,7 +120,7 @@ describe("an imported integer", () => {
     expect(read(text)).toBe(why);
   });
 
-  it("parses to its original value with any thousands separator and decimal mark", () => {
+  it("parses to its original value with any thousands separator and decimal mark", async () => {
     const value = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
     const mark = fc.constantFrom(
       [".", ","] as const,
@@ -128,7 +128,7 @@ describe("an imported integer", () => {
       [" ", "."] as const,
       ["'", ","] as const,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(value, mark, fc.boolean(), (number, [thousands, decimal], isWhole) => {
         const grouped = String(number).replace(/\B(?=([0-9]{3})+$)/g, thousands);
         const text = isWhole ? grouped : `${grouped}${decimal}00`;
@@ -141,8 +141,8 @@ describe("an imported integer", () => {
     );
   });
 
-  it("in scientific notation parses exactly with all its digits, and is refused if digits were rounded off", () => {
-    fc.assert(
+  it("in scientific notation parses exactly with all its digits, and is refused if digits were rounded off", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1_000, max: 10 ** 15 - 1 }), fc.nat(), (number, cut) => {
         const decimals = String(number).length - 1;
         expect(read(number.toExponential(decimals))).toBe(BigInt(number));
@@ -152,9 +152,9 @@ describe("an imported integer", () => {
     );
   });
 
-  it("from random text of digits, signs and separators is either refused or has exactly the digits and the sign of that text", () => {
+  it("from random text of digits, signs and separators is either refused or has exactly the digits and the sign of that text", async () => {
     const text = fc.string({ unit: fc.constantFrom(..."0019.,' -+()"), maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(text, fc.constantFrom(".", ","), (given, mark) => {
         const value = read(given, mark);
         if (typeof value !== "bigint") return;

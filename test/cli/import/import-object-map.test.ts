@@ -2,7 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, describe, expect, it } from "vitest";
 import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
 import { type CheckOptions, check } from "../../../src/cli/import/check.ts";
@@ -42,7 +42,7 @@ describe("the import of a JSON map of objects", () => {
       wrapper: fc.constantFrom("", '"packages"', '"total":3,"counter"', '"at":"noon","packages"'),
     });
     await fc.assert(
-      fc.asyncProperty(file, async ({ counters, field, other, space, wrapper }) => {
+      fc.property(file, async ({ counters, field, other, space, wrapper }) => {
         fc.pre(counters.length > 1 || wrapper !== "" || field === "count" || field === "value");
         const members = counters.map(
           ([key, value]) => `${JSON.stringify(key)}:${space}{${other}"${field}":${value}${space}}`,

@@ -2,7 +2,7 @@
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import type { Row } from "../../../src/cli/import/layout.ts";
 import { detectLayout } from "../../../src/cli/import/read.ts";
@@ -38,7 +38,7 @@ it("the importer parses random unquoted CSV lines into the same rows whether or 
     .tuple(fc.array(line, { maxLength: 8 }), fc.constantFrom("\n", "\r\n", "\r"))
     .map(([lines, end]) => ["key;value;note", "first;1;", ...lines, ""].join(end));
   await fc.assert(
-    fc.asyncProperty(text, async (plain) => {
+    fc.property(text, async (plain) => {
       const quoted = await rowsOf(`${plain}"last";2;`);
       expect(quoted.at(-1)).toMatchObject({ key: "last", value: "2" });
       expect(await rowsOf(plain)).toEqual(quoted.slice(0, -1));
@@ -54,7 +54,7 @@ it("keys survive a CSV or TSV export and import, even with quotes and surroundin
     maxLength: 4,
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(key, { minLength: 1 }), fc.constantFrom("csv", "tsv"), async (keys, format) => {
+    fc.property(fc.array(key, { minLength: 1 }), fc.constantFrom("csv", "tsv"), async (keys, format) => {
       const lines: string[] = [];
       const counters: readonly ExportedCounter[] = keys.map((one) => ({ key: one, value: 1n }));
       for await (const line of formatLines(counters, format)) lines.push(`${line}\n`);

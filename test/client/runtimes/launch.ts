@@ -12,13 +12,6 @@ const ROOT = join(import.meta.dirname, "../../..");
 const MODULES = join(import.meta.dirname, "node_modules");
 const NEXT = join(MODULES, "next/dist/bin/next");
 
-/** By their major versions. */
-export const NODE_PROGRAMS: Readonly<Record<number, string>> = {
-  20: join(MODULES, `node-linux-${process.arch}/bin/node`),
-  22: join(MODULES, `node22-linux-${process.arch}/bin/node`),
-  24: process.execPath,
-};
-
 /** The packages of this platform, such as `@oven/bun-linux-x64`, are the only ones in their scopes. */
 function findProgram(scope: string, path: string): string {
   return join(MODULES, scope, readdirSync(join(MODULES, scope)).sort()[0] ?? "", path);
@@ -107,8 +100,8 @@ export class Project {
     });
   }
 
-  node20(): Promise<Server> {
-    return this.#serve(NODE_PROGRAMS[20] ?? "", "node.mjs");
+  node(): Promise<Server> {
+    return this.#serve(process.execPath, "node.mjs");
   }
 
   express(): Promise<Server> {

@@ -306,7 +306,7 @@ function heardOf(
   { peer, incarnation, newer }: { peer: string; incarnation: string; newer: boolean },
 ): Packet[] {
   const packets: Packet[] = [];
-  for (let at = 0; at + 8 <= stream.length; ) {
+  for (let at = 0; at + 8 <= stream.length;) {
     const length = stream.readUInt32BE(at);
     const payload = stream.subarray(at + 8, at + 8 + length);
     const isWhole = length > 0 && length <= 100_000 && payload.length === length;

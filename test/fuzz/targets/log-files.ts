@@ -120,7 +120,7 @@ async function prepare(log: { owner: WalOwner; names: string[]; files: Buffer[] 
 
 function appendEnds(bytes: Buffer): number[] {
   const ends: number[] = [];
-  for (let at = SEGMENT_HEADER_BYTES; at < bytes.length; ) {
+  for (let at = SEGMENT_HEADER_BYTES; at < bytes.length;) {
     const append = readAppend(bytes, at, appendSeed(bytes));
     if (append.kind !== "append") break;
     ends.push(append.end);
@@ -262,7 +262,7 @@ function reseal(real: Buffer, prng: Prng, other: Buffer): Buffer {
 
 function appendsOf(bytes: Buffer): { number: number; payload: Buffer }[] {
   const found: { number: number; payload: Buffer }[] = [];
-  for (let at = SEGMENT_HEADER_BYTES; at < bytes.length; ) {
+  for (let at = SEGMENT_HEADER_BYTES; at < bytes.length;) {
     const append = readAppend(bytes, at, appendSeed(bytes));
     if (append.kind !== "append") break;
     found.push({ number: append.number, payload: append.payload });

@@ -118,7 +118,7 @@ export function mutateRecords(bytes: Buffer, prng: Prng, other: Buffer): Buffer 
 
 function split(bytes: Buffer): RawRecord[] {
   const records: RawRecord[] = [];
-  for (let at = 0; at + RECORD_HEADER_BYTES <= bytes.length; ) {
+  for (let at = 0; at + RECORD_HEADER_BYTES <= bytes.length;) {
     const start = at + RECORD_HEADER_BYTES;
     const end = Math.min(bytes.length, start + bytes.readUInt32LE(at + 1));
     records.push({ kind: bytes[at] ?? 0, payload: bytes.subarray(start, end) });

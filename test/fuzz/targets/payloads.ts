@@ -1,7 +1,7 @@
 /** The data of commands, and the bytes of remembered outcomes, as the log and the state contain them. */
 
 import { isDeepStrictEqual } from "node:util";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Prng } from "../../../src/base/index.ts";
 import { decodeOutcome, encodeOutcome } from "../../../src/state-machine/encoding/outcome-codec.ts";
 import {
@@ -59,7 +59,7 @@ export const payloads: Target = {
     const erasing = [0, 1, 2].map((at) =>
       erasureHistory(Math.abs(seed % 1_000_000) + at, 20, () => undefined),
     );
-    const histories = [...fc.sample(anyHistoryOfAnyFormat, { numRuns: 60, seed }), ...erasing];
+    const histories = [...(await fc.sample(anyHistoryOfAnyFormat, { numRuns: 60, seed })), ...erasing];
     const real = histories.flat().map((payload) => encodePayload(payload));
     const commands = new Pool(real, msgpack);
     const outcomes = new Pool(outcomesOf(histories), msgpack);

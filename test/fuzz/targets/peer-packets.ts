@@ -1,9 +1,9 @@
 /** The payload of a single frame from a peer: decodePacket. */
 
 import { isDeepStrictEqual } from "node:util";
-import fc from "fast-check";
 import { decodePacket, type FrameContent } from "../../../src/transport/codec.ts";
 import type { Packet } from "../../../src/transport/index.ts";
+import { sample } from "../../support/sample.ts";
 import { encodePacket } from "../../transport/encode-packet.ts";
 import { announcement, MESSAGE_KINDS, message, otherPackets } from "../../transport/samples.ts";
 import { msgpack, Pool } from "../pool.ts";
@@ -15,7 +15,7 @@ export function drawnPackets(seed: number, each: number, from?: string, to?: str
     message(kind, from, to).map((drawn): Packet => ({ kind: "raft", message: drawn })),
   );
   return [...raft, ...otherPackets, announcement(from)].flatMap((arbitrary) =>
-    fc.sample(arbitrary, { numRuns: each, seed }),
+    sample(arbitrary, { numRuns: each, seed }),
   );
 }
 

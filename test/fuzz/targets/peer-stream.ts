@@ -40,7 +40,7 @@ function draw(prng: Prng, payloads: readonly Buffer[]): Buffer {
 /** Reads all frames of the whole stream, according to the section "frames" of the description. */
 function readAtOnce(stream: Buffer): { readonly payloads: Buffer[]; readonly isBroken: boolean } {
   const payloads: Buffer[] = [];
-  for (let at = 0; at + 4 <= stream.length; ) {
+  for (let at = 0; at + 4 <= stream.length;) {
     const length = stream.readUInt32BE(at);
     if (length === 0 || length > LIMIT) return { payloads, isBroken: true };
     const end = at + 8 + length;
@@ -60,7 +60,7 @@ function feed(input: Buffer): Verdict {
   let fault: string | undefined;
   const cuts = new Prng(crc32c(input));
   const pieceMax = cuts.pick([1, 3, 9, 100, 70_000]);
-  for (let at = 0; at < input.length && fault === undefined; ) {
+  for (let at = 0; at < input.length && fault === undefined;) {
     const piece = Buffer.from(input.subarray(at, at + cuts.between(1, pieceMax)));
     at += piece.length;
     fault = reader.push(piece, (payload) => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   EVERYTHING,
@@ -113,8 +113,8 @@ describe("for random keys and permissions", () => {
     maxLength: 3,
   });
 
-  it("a write is allowed if and only if its key begins with a permitted prefix", () => {
-    fc.assert(
+  it("a write is allowed if and only if its key begins with a permitted prefix", async () => {
+    await fc.assert(
       fc.property(key, prefixes, prefixes, (name, count, write) => {
         const begins = (list: readonly string[]): boolean =>
           list.some((prefix) => name.slice(0, prefix.length) === prefix);
@@ -124,7 +124,7 @@ describe("for random keys and permissions", () => {
     );
   });
 
-  it("the full set of permissions allows adding to and setting any key", () => {
-    fc.assert(fc.property(key, (name) => may(EVERYTHING, add(name)) && may(EVERYTHING, set(name))));
+  it("the full set of permissions allows adding to and setting any key", async () => {
+    await fc.assert(fc.property(key, (name) => may(EVERYTHING, add(name)) && may(EVERYTHING, set(name))));
   });
 });

@@ -38,7 +38,7 @@ class Node {
 
   run(seconds: number, ...all: Callers[]): Shares[] {
     const groups = all.map((callers) => ({ callers, due: 0, shares: { inTime: 0, refused: 0 } }));
-    for (const endMs = this.nowMs + 1_000 * seconds; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + 1_000 * seconds; this.nowMs < endMs;) {
       this.nowMs += STEP_MS;
       for (const group of groups) group.due += (group.callers.load * CAPACITY * STEP_MS) / 1_000;
       for (const group of groups)
@@ -62,7 +62,7 @@ class Node {
   }
 
   #serve(): void {
-    for (let left = (CAPACITY * STEP_MS) / 1_000; left > 0; ) {
+    for (let left = (CAPACITY * STEP_MS) / 1_000; left > 0;) {
       const [next] = this.#queue;
       if (next === undefined || this.nowMs - next.admission.startedMs < this.diskMs) {
         this.#idleMs += (1_000 * left) / CAPACITY;

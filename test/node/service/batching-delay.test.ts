@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { BatchingDelay } from "../../../src/node/service/batching-delay.ts";
 
@@ -46,9 +46,9 @@ describe("the delay in which new writes collect into the next batch", () => {
     expect(gathering.isOver({ waiting: 11, inFlight: false }, 110)).toBe(true);
   });
 
-  it("never holds a write for more than 15 ms", () => {
+  it("never holds a write for more than 15 ms", async () => {
     const looks = fc.array(fc.record({ inFlight: fc.boolean(), waiting: fc.nat(63) }), { maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(looks, fc.integer({ min: FROM, max: 1_000 }), (seen, writes) => {
         const gathering = bundleOf(writes);
         for (const [at, look] of seen.entries()) gathering.isOver(look, 100 + at / 4);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { periodAt, periodsAround } from "../../../src/node/service/index.ts";
 import { PERIOD_UNITS, type PeriodUnit, periodBytes, perOf } from "../../../src/state-machine/index.ts";
@@ -277,8 +277,8 @@ describe("a random period in a random time zone", () => {
       return { unit: "month" as const, zone, time, anchor: day + reading.slice(10, 19).replaceAll(":", "") };
     });
 
-  it("has the same name, start and end as in a model that reads the zone's local time", () => {
-    fc.assert(
+  it("has the same name, start and end as in a model that reads the zone's local time", async () => {
+    await fc.assert(
       fc.property(situations, ({ unit, zone, anchor, time }) => {
         const per = perOf(unit, zone, anchor);
         const period = periodAt(per, time);

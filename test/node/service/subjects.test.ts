@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { escapeSubject, isShortened, unescapeSubject } from "../../../src/node/service/index.ts";
 import { keyProblem, SUBJECT_BYTES_MAX } from "../../../src/state-machine/index.ts";
@@ -21,8 +21,8 @@ const PARTS = [
 const subjects = fc.array(fc.constantFrom(...PARTS), { maxLength: 8 }).map((parts) => parts.join(""));
 const RUNS = { seed: ownSeed(1), numRuns: 2_000 };
 
-it("escapes any rate-limit subject into a valid key segment without colons, which unescapes to the original unless it was cut for length", () => {
-  fc.assert(
+it("escapes any rate-limit subject into a valid key segment without colons, which unescapes to the original unless it was cut for length", async () => {
+  await fc.assert(
     fc.property(subjects, (subject) => {
       const segment = escapeSubject(subject);
       expect(segment).not.toContain(":");

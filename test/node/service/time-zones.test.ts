@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { isTimeZone, likelyZones, periodAt } from "../../../src/node/service/index.ts";
 import {
@@ -55,11 +55,11 @@ describe("a calendar period", () => {
     ]);
   });
 
-  it("at a random time is followed by a period with a later name, and a repeated lookup inside it returns the same period", () => {
+  it("at a random time is followed by a period with a later name, and a repeated lookup inside it returns the same period", async () => {
     const zones = fc.constantFrom("UTC", "Europe/Berlin", "America/New_York", "Asia/Kolkata", "Pacific/Apia");
     const from = Date.parse("2026-01-01T00:00Z");
     const moment = fc.integer({ min: from, max: from + 5 * 365 * 86_400_000 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...PERIOD_UNITS), zones, moment, fc.nat(), (unit, zone, time, within) => {
         const per = perOf(unit, zone);
         const period = periodAt(per, time);

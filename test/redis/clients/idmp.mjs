@@ -8,7 +8,7 @@ client.on("error", () => undefined);
 console.log((await client.call("INCREX", "idmp", "BYINT", 0)).join(" "));
 
 for (let id = 1; ; id++) {
-  for (let isCounted = false; !isCounted; ) {
+  for (let isCounted = false; !isCounted;) {
     try {
       const [value] = await client.call("INCREX", "idmp", "IDMP", "test", id);
       isCounted = true;

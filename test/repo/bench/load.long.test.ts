@@ -1,5 +1,5 @@
 import { createServer } from "node:http";
-import { createServer as createHttp2Server } from "node:http2";
+import { createServer as createHttp2Server, type ServerHttp2Stream } from "node:http2";
 import { type AddressInfo, createServer as createTcpServer, type Server } from "node:net";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { benchIn } from "../../../bench/contenders/postgres.ts";
@@ -87,7 +87,7 @@ describe("the benchmark's gRPC caller", () => {
   ): Promise<{ port: number; puts: () => number }> {
     let puts = 0;
     const server = createHttp2Server();
-    server.on("stream", (stream, headers) => {
+    server.on("stream", (stream: ServerHttp2Stream, headers) => {
       expect(headers[":path"]).toBe("/etcdserverpb.KV/Put");
       expect(headers["content-type"]).toBe("application/grpc");
       const parts: Buffer[] = [];

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { readLog } from "../../../examples/replay/access-log.ts";
 import { counterKey, idempotencyKeyOf, operationsOf } from "../../../examples/replay/counting.ts";
@@ -45,8 +45,8 @@ describe("counting a line of an access log", () => {
     expect(operationsOf("what?")).toEqual([{ key: "unreadable" }]);
   });
 
-  it("turns any path into a valid counter key", () => {
-    fc.assert(
+  it("turns any path into a valid counter key", async () => {
+    await fc.assert(
       fc.property(anyText({ maxLength: 700 }), (text) => {
         const name = Buffer.from(text).toString("latin1");
         expect(keyProblem(counterKey("visitors", name))).toBeUndefined();

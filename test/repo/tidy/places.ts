@@ -45,7 +45,7 @@ export const machinePaths: Rule = ban({
 function checkRegistry(tree: Tree): ReturnType<Rule["check"]> {
   return tree.files.flatMap((file) => {
     if (file.path.endsWith(LOCKFILE)) {
-      return [...file.text.matchAll(/"resolved":\s*"(?!scripts\/locked-node")([^"]*)"/g)].map((match) =>
+      return [...file.text.matchAll(/"resolved":\s*"([^"]*)"/g)].map((match) =>
         violation(file, match.index, `resolves from ${match[1]}`),
       );
     }
@@ -70,7 +70,7 @@ export const registries: Rule = {
     "a registry in .npmrc": { ".npmrc": "registry=https://mirror.example/" },
   },
   clean: {
-    [LOCKFILE]: '{ "integrity": "sha512-abc", "resolved": "scripts/locked-node" }',
+    [LOCKFILE]: '{ "integrity": "sha512-abc" }',
     ".npmrc": "fund=false",
   },
 };

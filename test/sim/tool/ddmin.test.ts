@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ddmin } from "./ddmin.ts";
 
@@ -19,7 +19,7 @@ describe("delta debugging", () => {
     expect(ddmin(TEN, (part) => part.length === TEN.length)).toEqual(TEN);
   });
 
-  it("returns a failing list from which no single element can be removed, for random failures", () => {
+  it("returns a failing list from which no single element can be removed, for random failures", async () => {
     const anyRule = fc.array(
       fc.uniqueArray(fc.integer({ min: 0, max: 19 }), { minLength: 1, maxLength: 4 }),
       {
@@ -27,7 +27,7 @@ describe("delta debugging", () => {
         maxLength: 3,
       },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(anyRule, (reasons) => {
         const fails = (part: readonly number[]): boolean =>
           reasons.some((reason) => reason.every((one) => part.includes(one)));

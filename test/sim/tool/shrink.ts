@@ -64,7 +64,7 @@ class Shrinker {
 
   run(): Shrunk | undefined {
     if (!this.#breaks(this.#start)) return undefined;
-    for (let before = ""; before !== this.#size && this.#mayGoOn; ) {
+    for (let before = ""; before !== this.#size && this.#mayGoOn;) {
       before = this.#size;
       this.#dropFeatures();
       this.#dropFaults();

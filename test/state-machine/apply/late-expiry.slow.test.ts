@@ -1,6 +1,6 @@
 /** When many counters expire at once, some are removed late. Clients must not see a difference. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { it } from "vitest";
 import {
   applyPayload,
@@ -59,9 +59,9 @@ function withoutRevisions(outcome: Outcome): unknown {
   return outcome.results.map(({ revision: _, ...result }) => result);
 }
 
-it("delaying the removal of expired counters changes no result and no visible value", () => {
+it("delaying the removal of expired counters changes no result and no visible value", async () => {
   const late: Limits = { ...WIDE, expiredRemoved: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(anyEntries, fc.constantFrom(2 as const, 3 as const), (entries, format) => {
       const [prompt, slow] = [new MemoryTable(), new MemoryTable()];
       for (const table of [prompt, slow])

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
 import {
@@ -29,8 +29,8 @@ const step = fc
   .filter((by) => by !== 0n);
 
 describe("identical adds that are merged into one log item", () => {
-  it("give the same results as the adds applied one by one, even near the 64-bit limits", () => {
-    fc.assert(
+  it("give the same results as the adds applied one by one, even near the 64-bit limits", async () => {
+    await fc.assert(
       fc.property(start, step, fc.integer({ min: 1, max: 30 }), (value, by, count) => {
         const whole = new MemoryTable();
         apply(whole, set("a", value));

@@ -1,7 +1,7 @@
 /** The author of a command in the log, as this program and release 2.0.0 read it. */
 
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { pack, unpack } from "msgpackr";
 import { expect, it } from "vitest";
 import * as current from "../../../src/state-machine/index.ts";
@@ -32,8 +32,8 @@ const anyText = fc.option(
 );
 const anyAuthor = fc.record({ by: anyText, reason: anyText });
 
-it("a command with any author decodes to itself, and a revocation is still found in its entry", () => {
-  fc.assert(
+it("a command with any author decodes to itself, and a revocation is still found in its entry", async () => {
+  await fc.assert(
     fc.property(fc.constantFrom(...COMMANDS), anyAuthor, (plain, author) => {
       const entry = encode({ ...plain, author });
       expect(current.decodePayload(entry).items).toEqual([

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
 import { applyPayload, type Batch, type ItemOutcome, outcomeOf } from "../../../src/state-machine/index.ts";
@@ -31,9 +31,9 @@ function countersOf(table: MemoryTable): unknown {
 }
 
 describe("a batch of plain adds", () => {
-  it("has the same outcome whether or not repeated adds are encoded only once, even near overflow", () => {
+  it("has the same outcome whether or not repeated adds are encoded only once, even near overflow", async () => {
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(near, fc.array(anyPlainAdd, { minLength: 1, maxLength: 9 }), (start, adds) => {
         const whole = new MemoryTable();
         apply(whole, set("a", start), { limits: WIDE });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ChangeHistory, type CounterChange } from "../../../src/state-machine/counters/change-history.ts";
 import { CounterRows } from "../../../src/state-machine/counters/counter-rows.ts";
@@ -44,7 +44,7 @@ class Recorder {
   /** Reads all pages as a watcher does, and checks each page. */
   read(after: number, limit: number): CounterChange[] {
     const all: CounterChange[] = [];
-    for (let from = after; ; ) {
+    for (let from = after; ;) {
       const { changes, upTo } = this.history.after(from, limit, this.revision);
       expect(changes.length).toBeLessThanOrEqual(limit);
       expect(new Set(changes.map(({ key }) => key)).size).toBe(changes.length);
@@ -72,8 +72,8 @@ describe("the bounded history of counter changes that feeds change streams (watc
   const anySteps = fc.array(anyStep, { maxLength: 60, size: "max" });
   const [anyKept, anyLimit] = [fc.integer({ min: 1, max: 4 }), fc.integer({ min: 1, max: 3 })];
 
-  it("returns each counter's latest change after a given revision, or no changes if that revision is older than the history", () => {
-    fc.assert(
+  it("returns each counter's latest change after a given revision, or no changes if that revision is older than the history", async () => {
+    await fc.assert(
       fc.property(anySteps, anyKept, anyLimit, fc.boolean(), (steps, kept, limit, mayEvict) => {
         const recorder = new Recorder(kept);
         for (const { key, deleted, evicts } of steps) {

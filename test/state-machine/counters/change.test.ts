@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
 import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
 import { applyPayload, type Outcome } from "../../../src/state-machine/index.ts";
@@ -165,9 +165,9 @@ describe("a saturating add (clamped to its min or max instead of refused)", () =
     });
   });
 
-  it("applies the largest part of a random amount that keeps the counter within min and max", () => {
+  it("applies the largest part of a random amount that keeps the counter within min and max", async () => {
     const small = fc.bigInt({ min: -6n, max: 6n });
-    fc.assert(
+    await fc.assert(
       fc.property(
         small,
         small,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   applyPayload,
@@ -20,8 +20,8 @@ const SET = { kind: "set", key: "a", value: 1n, expiry: { at: 5 } } as const;
 const HOLD = add("a", 1n, { once: "m", expiry: { afterMs: 5, holds: true } });
 const EVENT = { per: "day utc", at: 2, resolved: [{ name: "1970-01-01", until: 86_400_000 }] };
 
-it("random log entries that change per-period counters survive encoding and decoding, and are smaller than their size estimates", () => {
-  fc.assert(
+it("random log entries that change per-period counters survive encoding and decoding, and are smaller than their size estimates", async () => {
+  await fc.assert(
     fc.property(anyPeriodHistory, (history) => {
       for (const payload of history) {
         expect(decodePayload(encodePayload(payload))).toEqual(payload);

@@ -1,6 +1,6 @@
 /** A hold that expired before a set never changes the value after it, however many holds wait for their release. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { NEWEST_VERSION } from "../../../src/base/index.ts";
 import {
@@ -206,7 +206,7 @@ it("lets a Redis string replace a counter whose holds have all expired", () => {
   expect(shop.send({ kind: "setSmall", key: "stock", small: "ssold out" })).toMatchObject([{ kind: "done" }]);
 });
 
-it("matches the reference model on random sets and holds, and ends with the same values whether hold cleanup lags or not", () => {
+it("matches the reference model on random sets and holds, and ends with the same values whether hold cleanup lags or not", async () => {
   const key = fc.constantFrom("a", "b");
   const value = fc.bigInt(0n, 9n);
   const operation = fc.oneof(
@@ -230,7 +230,7 @@ it("matches the reference model on random sets and holds, and ends with the same
     }
     return ["a", "b"].map((one) => table.counter(one)?.value);
   };
-  fc.assert(
+  await fc.assert(
     fc.property(history, (steps) => {
       const entries = steps.map((step) =>
         step.map((one) =>

@@ -77,7 +77,7 @@ export async function recordBusySubject(events: number, others: number): Promise
   await api.ok("PATCH", "/v1/subjects/acme", { plan: "small" });
   await api.grant("order", events);
   const asOf = new Date(api.service.time + 2_500).toISOString();
-  for (let serial = 0; serial < events * (1 + others); ) {
+  for (let serial = 0; serial < events * (1 + others);) {
     api.service.time += 1_000;
     const list = Array.from({ length: 170 }, () => {
       const subject = serial % (1 + others) === 0 ? "acme" : `other-${serial % 97}`;

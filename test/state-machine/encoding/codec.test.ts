@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
 import { INT64_MAX, INT64_MIN, NEWEST_FORMATS } from "../../../src/base/index.ts";
@@ -49,8 +49,8 @@ function roundTrip(payload: Payload): Payload {
 const text = anyText({ minLength: 1, maxLength: 200, size: "max" });
 
 describe("the codec of log entry payloads", () => {
-  it("round-trips random payloads of every format", () => {
-    fc.assert(
+  it("round-trips random payloads of every format", async () => {
+    await fc.assert(
       fc.property(anyHistoryOfAnyFormat, (history) => {
         for (const payload of history) expect(roundTrip(payload)).toEqual(payload);
       }),
@@ -82,8 +82,8 @@ describe("the codec of log entry payloads", () => {
     expect(roundTrip({ elapsed: 0, items }).items).toStrictEqual(items);
   });
 
-  it("keeps every 64-bit integer exact", () => {
-    fc.assert(
+  it("keeps every 64-bit integer exact", async () => {
+    await fc.assert(
       fc.property(fc.bigInt({ min: INT64_MIN, max: INT64_MAX }), (value) => {
         const items = [item(set("a", value))];
         expect(roundTrip({ elapsed: 0, items }).items).toStrictEqual(items);
@@ -91,8 +91,8 @@ describe("the codec of log entry payloads", () => {
     );
   });
 
-  it("round-trips any string, even with a leading byte order mark", () => {
-    fc.assert(
+  it("round-trips any string, even with a leading byte order mark", async () => {
+    await fc.assert(
       fc.property(text, text, text, fc.boolean(), (key, once, idempotencyKey, marked) => {
         const mark = marked ? "\u{feff}" : "";
         const items: Item[] = [
@@ -349,7 +349,7 @@ describe("the codec of log entry payloads", () => {
     expect(decodePayload(bytes)).toEqual(whole);
   });
 
-  it("throws only MalformedBytes for random bytes, and still decodes the next valid payload", () => {
+  it("throws only MalformedBytes for random bytes, and still decodes the next valid payload", async () => {
     const good = encodePayload({ elapsed: 64, items: [item(add("a", 100n))] });
     const expected = decodePayload(good);
     const flipped = fc.tuple(fc.nat(good.length - 1), fc.nat(255)).map(([at, byte]) => {
@@ -359,7 +359,7 @@ describe("the codec of log entry payloads", () => {
     });
     // d4 72 begins the definition of a record, which must not outlive its bytes.
     const record = fc.uint8Array({ maxLength: 20 }).map((b) => Uint8Array.of(0x93, 0xd4, 0x72, 0x40, ...b));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.uint8Array({ maxLength: 60 }), flipped, record), (bytes) => {
         try {
           decodePayload(bytes);

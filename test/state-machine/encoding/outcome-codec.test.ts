@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
 import { INT64_MIN } from "../../../src/base/index.ts";
@@ -27,8 +27,8 @@ function asReplay(outcome: Outcome): Outcome {
 }
 
 describe("the codec of the command results that are stored for idempotent retries", () => {
-  it("round-trips the outcome of every operation, and marks the decoded outcome as a replay", () => {
-    fc.assert(
+  it("round-trips the outcome of every operation, and marks the decoded outcome as a replay", async () => {
+    await fc.assert(
       fc.property(anyHistoryOfAnyFormat, (history) => {
         const table = new MemoryTable();
         for (const payload of history) {

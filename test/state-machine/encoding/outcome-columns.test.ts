@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   applyPayload,
@@ -96,8 +96,8 @@ const LIST: ItemOutcome = {
 };
 
 describe("command results that are packed into a buffer for another thread", () => {
-  it("are the same after unpacking as before packing, for random command histories", () => {
-    fc.assert(
+  it("are the same after unpacking as before packing, for random command histories", async () => {
+    await fc.assert(
       fc.property(anyHistoryOfAnyFormat, (history) => {
         const table = new MemoryTable();
         const outcomes = history.map((payload) => applyPayload(table, payload, LIMITS));

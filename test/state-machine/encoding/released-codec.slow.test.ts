@@ -2,7 +2,7 @@
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, type TestContext } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
 import { needsOfOperation } from "../../../src/node/access/index.ts";
@@ -22,6 +22,7 @@ import {
   releasesSince,
   stateMachineFolder,
 } from "../../support/released.ts";
+import { sample } from "../../support/sample.ts";
 import { anyBillingCommand, leaderPeriods } from "../generators/billing-commands.ts";
 import { anyCommand, WIDE } from "../generators/commands.ts";
 import {
@@ -85,7 +86,7 @@ function hex(bytes: Uint8Array): string {
 describe("the current encoder of log entries", () => {
   it("writes the same bytes as release 0.2.0 for random entries with extreme values", async (context) => {
     const released = await load(context);
-    fc.assert(
+    await fc.assert(
       fc.property(extremePayload, (payload) => {
         expect(hex(current.encodePayload(payload))).toBe(hex(released.encodePayload(renamed(payload))));
       }),
@@ -122,9 +123,9 @@ describe("the current decoder of log entries", () => {
   it("accepts the same intact or damaged entries as release 0.2.0, and reads the same commands", async (context) => {
     const released = await load(context);
     const prng = new Prng(SEED);
-    const entries = fc
-      .sample(extremePayload, { seed: SEED, numRuns: slowCases(3_000) })
-      .map((payload) => Buffer.from(current.encodePayload({ ...payload, format: payload.format && 2 })));
+    const entries = sample(extremePayload, { seed: SEED, numRuns: slowCases(3_000) }).map((payload) =>
+      Buffer.from(current.encodePayload({ ...payload, format: payload.format && 2 })),
+    );
     let accepted = 0;
     for (const entry of entries) {
       const other = prng.pick(entries);
@@ -150,7 +151,7 @@ describe("the record stored for an idempotent retry", () => {
     const valid = extremeOperation
       .filter((operation) => current.commandProblem({ operation }) === undefined)
       .map((operation) => current.unpackOperation(current.packOperation(operation)));
-    fc.assert(
+    await fc.assert(
       fc.property(valid, (operation) => {
         const table = new released.MemoryTable();
         const command = { operation, idempotency: { kind: "key", key: "k" } } as const;
@@ -164,7 +165,7 @@ describe("the record stored for an idempotent retry", () => {
 
   it("encodes random command results to the same bytes as release 0.2.0", async (context) => {
     const released = await load(context);
-    fc.assert(
+    await fc.assert(
       fc.property(extremeOutcome, ([outcome, operation]) => {
         const theirs = released.encodeOutcome(renamed(outcome), renamed(operation));
         expect(hex(current.encodeOutcome(outcome, operation))).toBe(hex(theirs));
@@ -212,7 +213,7 @@ describe("release 0.3.0", () => {
     observe: (program: Program, value: T) => unknown,
   ): Promise<void> {
     const released = await loadThird(context);
-    fc.assert(
+    await fc.assert(
       fc.property(arbitrary, (value) => {
         expect(observe(ours, value)).toStrictEqual(observe(released, value));
       }),
@@ -236,9 +237,9 @@ describe("release 0.3.0", () => {
       }
     };
     const prng = new Prng(SEED);
-    const entries = fc
-      .sample(payload, { seed: SEED, numRuns: slowCases(2_000) })
-      .map((one) => Buffer.from(current.encodePayload(one)));
+    const entries = sample(payload, { seed: SEED, numRuns: slowCases(2_000) }).map((one) =>
+      Buffer.from(current.encodePayload(one)),
+    );
     for (const entry of entries) {
       const other = prng.pick(entries);
       for (const bytes of [entry, mutateBytes(entry, prng, other), mutateMsgpack(entry, prng, other)]) {
@@ -292,11 +293,10 @@ describe.each(rangeEnds(releasesSince(RELEASE_0_4)))("release $version", (releas
   }
 
   const operations = (...others: fc.Arbitrary<machine.Command>[]): machine.Operation[] =>
-    fc
-      .sample(fc.oneof(extremeLimiterCommand, extremeProposingCommand, ...others), {
-        seed: SEED,
-        numRuns: slowCases(2_000),
-      })
+    sample(fc.oneof(extremeLimiterCommand, extremeProposingCommand, ...others), {
+      seed: SEED,
+      numRuns: slowCases(2_000),
+    })
       .filter((command) => current.commandProblem(command) === undefined)
       .map(({ operation }) => operation);
 

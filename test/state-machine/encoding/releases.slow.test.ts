@@ -3,7 +3,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, type TestContext, vi } from "vitest";
 import { defined, SUBSCRIPTIONS_VERSION } from "../../../src/base/index.ts";
 import { OpenAccount } from "../../../src/state-machine/credits/account.ts";
@@ -129,7 +129,7 @@ describe.each([...COMPARED])("the code of release $version", ({ commit, clusterV
         return false;
       }
     };
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(anyItem, anyBillingItem),
         (item) => reads(entryWith([item], 1, 1)) === released.knows(item),
@@ -164,7 +164,7 @@ describe.each([...COMPARED])("the code of release $version", ({ commit, clusterV
 
   it("gives the same results and state digests as the current code when both apply the same random log entries", async (context) => {
     const released = await load(context);
-    fc.assert(
+    await fc.assert(
       fc.property(anyHistoryOfAnyFormat, (history) => {
         const compare = startComparison(released, LIMITS);
         for (const { items, elapsed, time = 1 } of history)
@@ -238,7 +238,7 @@ function features(operation: machine.Operation): string[] {
 
 it("the generators of old entries select exactly the commands that releases 0.1.0 and 0.2.0 know", async (context) => {
   const firstVersion = await loadFirstVersion(context);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(anyItem, anyBillingItem), (one) => {
       const version = one.kind === "run" ? 0 : firstVersion(one.command);
       expect([fitsFirstFormat(one), fitsSecondFormat(one)]).toEqual(
@@ -249,10 +249,10 @@ it("the generators of old entries select exactly the commands that releases 0.1.
   );
 });
 
-it("the random histories that are compared with earlier releases cover every operation and option of release 0.3.0", () => {
+it("the random histories that are compared with earlier releases cover every operation and option of release 0.3.0", async () => {
   const format = current.payloadFormat(RELEASE_0_3.clusterVersion);
   const reached = new Set<string>();
-  for (const history of fc.sample(anyHistoryOfAnyFormat, { seed: SEED, numRuns: 300 })) {
+  for (const history of await fc.sample(anyHistoryOfAnyFormat, { seed: SEED, numRuns: 300 })) {
     const table = new MemoryTable();
     for (const { items, elapsed, time = 1 } of history) {
       const periods = new Map([...leaderPeriods(time), ...periodsAt(time)]);

@@ -1,4 +1,3 @@
-import fc from "fast-check";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
@@ -7,6 +6,7 @@ import { encodePayload } from "../../../src/state-machine/index.ts";
 import { mutateBytes } from "../../fuzz/bytes.ts";
 import { mutateMsgpack } from "../../fuzz/msgpack.ts";
 import { cases, ownSeed } from "../../support/cases.ts";
+import { sample } from "../../support/sample.ts";
 import { extremePayload } from "../generators/extreme-commands.ts";
 
 const SEED = ownSeed(20_261_225);
@@ -44,9 +44,9 @@ describe("the MessagePack reader", () => {
 
   it("agrees with msgpackr on all intact and damaged entries that it reads", () => {
     const prng = new Prng(SEED);
-    const entries = fc
-      .sample(extremePayload, { seed: SEED, numRuns: cases(3_000) })
-      .map((payload) => Buffer.from(encodePayload(payload)));
+    const entries = sample(extremePayload, { seed: SEED, numRuns: cases(3_000) }).map((payload) =>
+      Buffer.from(encodePayload(payload)),
+    );
     let read = 0;
     for (const entry of entries) {
       const other = prng.pick(entries);

@@ -27,7 +27,7 @@ import { EXPIRY_CASES, PERIOD_CASES } from "../model/naive-periods.ts";
 
 function readAll(table: WorkingSet, key: string, isNewestFirst: boolean): ListedEvent[] {
   const events: ListedEvent[] = [];
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const after = events.at(-1)?.position;
     const page = readStatement(table, { kind: "statement", key, after, isNewestFirst, limit: 2 });
     events.push(...page.events);

@@ -1,6 +1,6 @@
 /** Generators of the commands of payload format 3: events, anchored periods, changes to holds, and tenants. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
 import type {
   Add,

@@ -1,7 +1,7 @@
 /** Shorthand for commands, and generators of them. */
 
 import { isDeepStrictEqual } from "node:util";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
 import {
   type Add,

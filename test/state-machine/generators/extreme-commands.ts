@@ -1,6 +1,6 @@
 /** Generators of commands whose fields lie at the limits of their ranges and encodings, on both sides. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DURATION_MS_MAX, INT64_MAX, INT64_MIN, TIMESTAMP_MS_MAX } from "../../../src/base/index.ts";
 import {
   type Change,

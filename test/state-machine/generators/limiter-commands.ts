@@ -1,6 +1,6 @@
 /** Shorthand for the operations of the limiter, and seeded histories of them. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { INT64_MAX, INT64_MIN, Prng } from "../../../src/base/index.ts";
 import {
   resolveEventPeriods,

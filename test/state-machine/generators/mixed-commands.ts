@@ -1,6 +1,5 @@
 /** Seeded histories of all operations: a history of one feature, with holds, Redis values, scripts, settings and retries mixed in. */
 
-import fc from "fast-check";
 import { defined, NEWEST_FORMATS, Prng } from "../../../src/base/index.ts";
 import {
   type Change,
@@ -15,6 +14,7 @@ import {
   type WorkingSet,
   withTenant,
 } from "../../../src/state-machine/index.ts";
+import { sample } from "../../support/sample.ts";
 import {
   add,
   asRetry,
@@ -56,7 +56,7 @@ const FEATURES: readonly ((seed: number) => readonly Payload[])[] = [
   (seed) => eventHistory(seed, ENTRIES, 6),
   (seed) => planHistory(seed, ENTRIES, 0, 7),
   emptyHistory,
-  (seed) => defined(fc.sample(anyPeriodHistory, { seed, numRuns: 1 })[0], "test: one sample"),
+  (seed) => defined(sample(anyPeriodHistory, { seed, numRuns: 1 })[0], "test: one sample"),
   (seed) => usageHistory(seed, ENTRIES, 0, 6),
   (seed) => limiterHistory(seed, ENTRIES, 0, 6),
   (seed) => rebillHistory(seed, ENTRIES),

@@ -1,6 +1,6 @@
 /** Generators for payload format 4: periods for set, expire and delete, holds that set their counter's expiry, and refused past expiries. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { INT64_MAX } from "../../../src/base/index.ts";
 import type {
   Change,

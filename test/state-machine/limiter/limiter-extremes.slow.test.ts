@@ -1,6 +1,6 @@
 /** Limit checks and changes of rules whose fields lie at the limits of their ranges. */
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { DURATION_MS_MAX, INT64_MAX, TIMESTAMP_MS_MAX } from "../../../src/base/index.ts";
 import {
@@ -88,7 +88,7 @@ function withCurrentSerial(table: MemoryTable, command: Command): Command {
   return { ...command, operation: { ...operation, limits } };
 }
 
-it("applies, replays and encodes valid limiter commands with extreme values without throwing", () => {
+it("applies, replays and encodes valid limiter commands with extreme values without throwing", async () => {
   let checks = 0;
   const history = fc.array(fc.tuple(extremeLimiterCommand, time), { maxLength: 30, size: "max" });
   const property = fc.property(history, fc.nat(20), (steps, upgradeAt) => {
@@ -97,11 +97,11 @@ it("applies, replays and encodes valid limiter commands with extreme values with
       checks += applyTwice(table, command, { format: at < upgradeAt ? 4 : 5, time });
     expect(table.digestOfRows()).toBe(table.totals().digest);
   });
-  fc.assert(property, { seed: SEED, numRuns: cases(600) });
+  await fc.assert(property, { seed: SEED, numRuns: cases(600) });
   expect(checks).toBeGreaterThan(least(300));
 });
 
-it("never throws for extreme period bounds or policy patches, while the clock jumps and is reset", () => {
+it("never throws for extreme period bounds or policy patches, while the clock jumps and is reset", async () => {
   let checks = 0;
   const history = fc.array(
     fc.tuple(extremeProposingCommand, fc.constantFrom(1, 1, 2, 3, 2 ** 32, TIMESTAMP_MS_MAX), time),
@@ -119,11 +119,11 @@ it("never throws for extreme period bounds or policy patches, while the clock ju
       checks += applyTwice(table, withCurrentSerial(table, command), { format: 5, time, resetTo });
     expect(table.digestOfRows()).toBe(table.totals().digest);
   });
-  fc.assert(property, { seed: SEED, numRuns: cases(300) });
+  await fc.assert(property, { seed: SEED, numRuns: cases(300) });
   expect(checks).toBeGreaterThan(least(200));
 });
 
-it("never throws for extreme plans, grants, slots or labels, and reaches the same state with cold caches", () => {
+it("never throws for extreme plans, grants, slots or labels, and reaches the same state with cold caches", async () => {
   let checks = 0;
   const commands = fc.oneof(extremePlanCommand, extremePlanCommand, extremeProposingCommand);
   const history = fc.array(fc.tuple(commands, fc.constantFrom(1, 1, 2, 3, 2 ** 32), time), {
@@ -150,11 +150,11 @@ it("never throws for extreme plans, grants, slots or labels, and reaches the sam
       }
     },
   );
-  fc.assert(property, { seed: SEED, numRuns: cases(200) });
+  await fc.assert(property, { seed: SEED, numRuns: cases(200) });
   expect(checks).toBeGreaterThan(least(200));
 });
 
-it("never throws for extreme erasures or new expiries among other commands, and reaches the same state with cold caches", () => {
+it("never throws for extreme erasures or new expiries among other commands, and reaches the same state with cold caches", async () => {
   let checks = 0;
   const commands = fc.oneof(extremeErasureCommand, extremePlanCommand, extremeProposingCommand);
   const history = fc.array(fc.tuple(commands, fc.constantFrom(1, 1, 2, 3, 2 ** 32), time), {
@@ -172,11 +172,11 @@ it("never throws for extreme erasures or new expiries among other commands, and 
       expect(restarted.digestOfRows()).toBe(table.totals().digest);
     }
   });
-  fc.assert(property, { seed: SEED, numRuns: cases(150) });
+  await fc.assert(property, { seed: SEED, numRuns: cases(150) });
   expect(checks).toBeGreaterThan(least(40));
 });
 
-it("never throws for extreme lockout durations or permanent concurrency slots", () => {
+it("never throws for extreme lockout durations or permanent concurrency slots", async () => {
   const amount = fc.constantFrom(0n, 1n, INT64_MAX);
   const policy = fc
     .record({
@@ -211,7 +211,7 @@ it("never throws for extreme lockout durations or permanent concurrency slots", 
         checks += applyTwice(table, command, { format: 6, time, resetTo: time });
     },
   );
-  fc.assert(property, { seed: SEED, numRuns: cases(100) });
+  await fc.assert(property, { seed: SEED, numRuns: cases(100) });
   expect(checks).toBeGreaterThan(least(100));
 });
 

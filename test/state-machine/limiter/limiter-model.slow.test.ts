@@ -111,7 +111,7 @@ function expectAgreement(
     if (at % 3 === 2) expect(audit.inspect(table, model), where).toEqual([]);
     if (prng.chance(0.5)) flushes.next();
     if (!prng.chance(0.05)) continue;
-    for (let ended = 0; ended < 2; ) if (flushes.next().value === "ended") ended++;
+    for (let ended = 0; ended < 2;) if (flushes.next().value === "ended") ended++;
     table = new WorkingSet(disk, table.totals(), options);
     flushes = flushForever(table, disk);
   }

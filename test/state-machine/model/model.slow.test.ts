@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { idSetName } from "../../../src/state-machine/events/id-sets.ts";
 import { applyPayload, type Limits, type Operation, type Payload } from "../../../src/state-machine/index.ts";
@@ -64,33 +64,33 @@ function compareStates(table: MemoryTable, model: NaiveModel): void {
 }
 
 describe("applying random log entries", () => {
-  it("matches the reference model if only a few idempotency keys and client sessions can be remembered", () => {
-    fc.assert(
+  it("matches the reference model if only a few idempotency keys and client sessions can be remembered", async () => {
+    await fc.assert(
       fc.property(anyHistory, (history) => agrees(SMALL, history)),
       { numRuns: slowCases(500) },
     );
   });
 
-  it("matches the reference model while the deduplication IDs of deleted counters are removed over several entries", () => {
-    fc.assert(
+  it("matches the reference model while the deduplication IDs of deleted counters are removed over several entries", async () => {
+    await fc.assert(
       fc.property(anyHistory, (history) => agrees({ ...WIDE, idsRemoved: 2 }, history)),
       { numRuns: slowCases(1_000) },
     );
   });
 
-  it("matches the reference model if there is room to remember every idempotency key and client session", () => {
-    fc.assert(
+  it("matches the reference model if there is room to remember every idempotency key and client session", async () => {
+    await fc.assert(
       fc.property(anyHistory, (history) => agrees(WIDE, history)),
       { numRuns: slowCases(250) },
     );
   });
 
-  it("matches the reference model, however few expired rows each log entry may remove", () => {
+  it("matches the reference model, however few expired rows each log entry may remove", async () => {
     const small = { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax };
     const limits = fc.constantFrom(WIDE, small, { ...WIDE, expiredRemoved: 0 });
     const histories = fc.oneof(anyBillingHistory, anyPeriodHistory);
     const last: Payload = { format: 8, elapsed: 0, time: 0, budget: AMPLE, items: [] };
-    fc.assert(
+    await fc.assert(
       fc.property(limits, histories, fc.nat(), (some, history, seed) =>
         agrees(some, [...withBudgets(history, seed, seed % 3), last]),
       ),
@@ -98,7 +98,7 @@ describe("applying random log entries", () => {
     );
   });
 
-  it("matches the reference model when commands are repeated and flagged as retries", () => {
+  it("matches the reference model when commands are repeated and flagged as retries", async () => {
     const limits = fc.constantFrom(WIDE, { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax });
     // Each command is sent twice, and once more with the next entry.
     const repeated = anyBillingHistory.map((history) =>
@@ -107,31 +107,31 @@ describe("applying random log entries", () => {
         items: [...(history[at - 1]?.items ?? []), ...payload.items, ...payload.items],
       })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(limits, repeated, (some, history) => agrees(some, withRetries(history))),
       { numRuns: slowCases(300) },
     );
   });
 
-  it("matches the reference model with quotas, reservations and tenants", () => {
+  it("matches the reference model with quotas, reservations and tenants", async () => {
     // The model does not know the size of a remembered outcome.
     const limits = fc.constantFrom(WIDE, { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax });
-    fc.assert(
+    await fc.assert(
       fc.property(limits, anyBillingHistory, (some, history) => agrees(some, history)),
       { numRuns: slowCases(1_000) },
     );
   });
 
-  it("matches the reference model for set, expire and delete on per-period counters, and holds on expiring counters", () => {
-    fc.assert(
+  it("matches the reference model for set, expire and delete on per-period counters, and holds on expiring counters", async () => {
+    await fc.assert(
       fc.property(anyPeriodHistory, (history) => agrees(WIDE, history)),
       { numRuns: slowCases(500) },
     );
   });
 
-  it("matches the reference model in histories that cover every rule of quotas, reservations and tenants", () => {
+  it("matches the reference model in histories that cover every rule of quotas, reservations and tenants", async () => {
     const reached = new Set<BillingCase>();
-    for (const history of fc.sample(anyBillingHistory, { numRuns: 400, seed: 1 }))
+    for (const history of await fc.sample(anyBillingHistory, { numRuns: 400, seed: 1 }))
       agrees(WIDE, history, (name) => reached.add(name));
     expect(
       BILLING_CASES.filter((name) => !reached.has(name)),
@@ -139,9 +139,9 @@ describe("applying random log entries", () => {
     ).toEqual([]);
   });
 
-  it("produces successes, replayed retries and each of nine refusal codes at least once in 200 histories", () => {
+  it("produces successes, replayed retries and each of nine refusal codes at least once in 200 histories", async () => {
     const seenCodes = new Set<string>();
-    for (const history of fc.sample(anyHistory, { numRuns: 200, seed: 1 })) {
+    for (const history of await fc.sample(anyHistory, { numRuns: 200, seed: 1 })) {
       const table = new MemoryTable();
       for (const payload of history) {
         for (const one of bareOutcomes(payload.items, applyPayload(table, payload, SMALL))) {
@@ -167,8 +167,8 @@ describe("applying random log entries", () => {
     ]);
   });
 
-  it("gives the same outcomes and state on a follower that starts from a snapshot at any index", () => {
-    fc.assert(
+  it("gives the same outcomes and state on a follower that starts from a snapshot at any index", async () => {
+    await fc.assert(
       fc.property(anyHistory, fc.nat(12), (history, cut) => {
         const straight = new MemoryTable();
         const all = history.map((payload) => applyPayload(straight, payload, SMALL));

@@ -131,15 +131,7 @@ export type LimiterCase =
   | PeriodCase
   | PlanCase;
 type LimiterOperation =
-  | CheckLimits
-  | PutPolicy
-  | PutOverride
-  | PutPlan
-  | Assign
-  | PutGrant
-  | Rebill
-  | Erase
-  | ApplyExpiry;
+  CheckLimits | PutPolicy | PutOverride | PutPlan | Assign | PutGrant | Rebill | Erase | ApplyExpiry;
 
 export function isLimiterOperation(operation: Operation): operation is LimiterOperation {
   return [

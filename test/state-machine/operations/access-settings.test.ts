@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   type Command,
@@ -47,8 +47,8 @@ it.each([
     false,
     { kind: "add", key: "access", by: 0x9201920dn } as const,
   ],
-])("a log entry that %s", (_, expected, operation) => {
-  fc.assert(
+])("a log entry that %s", async (_, expected, operation) => {
+  await fc.assert(
     fc.property(anyOther, anyEnvelope, anyOther, (before, envelope, after) => {
       const items: Item[] = [...before, { kind: "command", command: { operation, ...envelope } }, ...after];
       const entry = encodePayload({ format: 4, elapsed: 0, time: 1, periods: periodsAt(1), items });

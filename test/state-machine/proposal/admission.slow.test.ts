@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { INT64_MAX } from "../../../src/base/index.ts";
 import { encodingProblem } from "../../../src/state-machine/encoding/codec.ts";
@@ -71,10 +71,10 @@ describe("an invalid command that the decoder of log entries would reject", () =
     ["random limit checks that carry their billing period, with extreme values", extremeProposingCommand],
     ["random plans, grants and slots with extreme values", extremePlanCommand],
     ["random erasures and new expiries with extreme values", extremeErasureCommand],
-  ])("is detected by validation, with the same reason as the decoder gives: %s", (_, anyCommand) => {
+  ])("is detected by validation, with the same reason as the decoder gives: %s", async (_, anyCommand) => {
     const names = ["day utc", "hour asia/tokyo"].flatMap((per) => [per, `previous ${per}`]);
     const periods = new Map(names.map((name) => [name, { name: "1", until: 1 }]));
-    fc.assert(
+    await fc.assert(
       fc.property(anyCommand, (one) => {
         const entry = encodePayload({
           format: 3,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { INT64_MAX } from "../../../src/base/index.ts";
 import {
@@ -191,8 +191,8 @@ describe("Combiner, which packs commands into a log entry and merges equal incre
     ]);
   });
 
-  it("moves a command ahead of an earlier command only if it is an add, and the earlier command does not touch its key", () => {
-    fc.assert(
+  it("moves a command ahead of an earlier command only if it is an add, and the earlier command does not touch its key", async () => {
+    await fc.assert(
       fc.property(mixed, (commands) => {
         const order = inPayloadOrder(commands, combine(commands).tickets);
         for (const [later, second] of order.entries()) {
@@ -210,8 +210,8 @@ describe("Combiner, which packs commands into a log entry and merges equal incre
     );
   });
 
-  it("gives the same outcomes and state as applying its reordered commands one by one", () => {
-    fc.assert(
+  it("gives the same outcomes and state as applying its reordered commands one by one", async () => {
+    await fc.assert(
       fc.property(mixed, mixed, (before, commands) => {
         const table = new MemoryTable();
         applyApart(table, before);
@@ -253,8 +253,8 @@ describe("Combiner, which packs commands into a log entry and merges equal incre
     expect(payload.items.map(({ kind }) => kind)).toEqual(["run", "command", "run"]);
   });
 
-  it("gives each command the same outcome as in arrival order, apart from revision numbers", () => {
-    fc.assert(
+  it("gives each command the same outcome as in arrival order, apart from revision numbers", async () => {
+    await fc.assert(
       fc.property(mixed, mixed, (before, all) => {
         const commands = all.filter((one) => !buildsOnRevisions(one));
         const table = new MemoryTable();
@@ -276,8 +276,8 @@ describe("Combiner, which packs commands into a log entry and merges equal incre
     );
   });
 
-  it("never gives two counters the same revision, and each counter's revisions increase", () => {
-    fc.assert(
+  it("never gives two counters the same revision, and each counter's revisions increase", async () => {
+    await fc.assert(
       fc.property(mixed, (all) => {
         const commands = all.filter(({ idempotency: once }) => once === undefined);
         const { tickets, payload } = combine(commands);
@@ -308,8 +308,8 @@ describe("Combiner, which packs commands into a log entry and merges equal incre
       expect(combine([{ operation }]).bytes).toBeGreaterThan(48_000);
   });
 
-  it("never underestimates the encoded size of the payload, apart from its header", () => {
-    fc.assert(
+  it("never underestimates the encoded size of the payload, apart from its header", async () => {
+    await fc.assert(
       fc.property(mixed, (commands) => {
         const { payload, bytes } = combine(commands);
         expect(encodePayload(payload).length).toBeLessThanOrEqual(bytes + 24);
@@ -318,8 +318,8 @@ describe("Combiner, which packs commands into a log entry and merges equal incre
     );
   });
 
-  it("returns each command its own outcome when several encoded batches are joined into one log entry", () => {
-    fc.assert(
+  it("returns each command its own outcome when several encoded batches are joined into one log entry", async () => {
+    await fc.assert(
       fc.property(fc.array(mixed, { minLength: 1, maxLength: 4 }), (bundles) => {
         const parts = bundles.map((commands) => {
           const combiner = new Combiner();

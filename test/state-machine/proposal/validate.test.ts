@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
 import {
@@ -18,8 +18,8 @@ const anyUnits = fc
 const anyString = fc.oneof(anyText(), anyUnits);
 
 describe("utf8Bytes", () => {
-  it("equals the length that TextEncoder gives, for any string", () => {
-    fc.assert(
+  it("equals the length that TextEncoder gives, for any string", async () => {
+    await fc.assert(
       fc.property(anyString, (text) => utf8Bytes(text) === new TextEncoder().encode(text).length),
       { numRuns: cases(1_000) },
     );
@@ -27,8 +27,8 @@ describe("utf8Bytes", () => {
 });
 
 describe("hasLoneSurrogate", () => {
-  it("is true exactly for the strings that do not survive a UTF-8 round trip", () => {
-    fc.assert(
+  it("is true exactly for the strings that do not survive a UTF-8 round trip", async () => {
+    await fc.assert(
       fc.property(anyString, (text) => {
         // A text with a lone surrogate does not come back from UTF-8.
         const back = new TextDecoder("utf-8", { ignoreBOM: true }).decode(new TextEncoder().encode(text));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { INT64_MAX } from "../../../src/base/index.ts";
 import { applyPayload, type Limits, type Outcome } from "../../../src/state-machine/index.ts";
@@ -115,8 +115,8 @@ describe("an idempotency key", () => {
     },
   );
 
-  it("makes the retry of any operation get the first outcome and change nothing, even after later writes or on a snapshot of the state", () => {
-    fc.assert(
+  it("makes the retry of any operation get the first outcome and change nothing, even after later writes or on a snapshot of the state", async () => {
+    await fc.assert(
       fc.property(anyHistory, anyOperation, anyHistory, (before, operation, after) => {
         const table = new MemoryTable();
         for (const payload of before) applyPayload(table, payload, WIDE);
@@ -153,9 +153,9 @@ describe("the retention window of idempotency keys", () => {
     expect(apply(table, add("a"), { once: K, elapsed: 1 })).toMatchObject({ replayed: false });
   });
 
-  it("ends once the elapsed times of later log entries add up to more than its length, however that time is split among the entries", () => {
+  it("ends once the elapsed times of later log entries add up to more than its length, however that time is split among the entries", async () => {
     const steps = fc.array(fc.nat(40), { minLength: 1, maxLength: 12, size: "max" });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (elapsed) => {
         const table = new MemoryTable();
         apply(table, add("a"), { once: K });
@@ -224,9 +224,9 @@ describe("a full table of idempotency keys", () => {
     expect(apply(table, add("a"), { once: K })).toMatchObject({ replayed: true });
   });
 
-  it("never evicts a key that is younger than the reported retention window", () => {
+  it("never evicts a key that is younger than the reported retention window", async () => {
     const steps = fc.array(fc.tuple(fc.nat(30), fc.nat(8)), { minLength: 5, maxLength: 40, size: "max" });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (writes) => {
         const table = new MemoryTable();
         const madeAt = new Map<string, number>();

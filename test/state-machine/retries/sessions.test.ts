@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
 import { applyPayload } from "../../../src/state-machine/index.ts";
 import { cases } from "../../support/cases.ts";
@@ -119,9 +119,9 @@ describe("a client session (which deduplicates retries by sequence number)", () 
     expect(table.totals().sessions).toBe(0);
   });
 
-  it("never executes a sequence number twice, under random retries and delays", () => {
+  it("never executes a sequence number twice, under random retries and delays", async () => {
     const sends = fc.array(fc.tuple(fc.nat(5), fc.nat(5), fc.nat(80)), { maxLength: 40, size: "max" });
-    fc.assert(
+    await fc.assert(
       fc.property(sends, (list) => {
         const fresh = new MemoryTable();
         apply(fresh, OPEN);

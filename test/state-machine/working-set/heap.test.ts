@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Heap, type HeapNode } from "../../../src/state-machine/working-set/heap.ts";
 import { cases } from "../../support/cases.ts";
@@ -8,10 +8,10 @@ interface Node extends HeapNode {
 }
 
 describe("a heap", () => {
-  it("always returns the smallest element first, as a sorted array does, after random insertions and removals of any element", () => {
+  it("always returns the smallest element first, as a sorted array does, after random insertions and removals of any element", async () => {
     const anyRanks = fc.array(fc.nat(30), { minLength: 60, maxLength: 60 });
     const anySteps = fc.array(fc.nat(59), { maxLength: 300, size: "max" });
-    fc.assert(
+    await fc.assert(
       fc.property(anyRanks, anySteps, (ranks, steps) => {
         const heap = new Heap<Node>((a, b) => a.rank < b.rank);
         const nodes = ranks.map((rank): Node => ({ rank, position: -1 }));

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { KeyIndex } from "../../../src/state-machine/working-set/key-index.ts";
 import { cases } from "../../support/cases.ts";
@@ -12,12 +12,12 @@ function lookUp(index: KeyIndex, hash: number): number[] {
 }
 
 describe("KeyIndex, a hash table from key hashes to row numbers", () => {
-  it("finds the same values as a built-in Map after random insertions and removals, even if hashes collide", () => {
+  it("finds the same values as a built-in Map after random insertions and removals, even if hashes collide", async () => {
     // Hashes near 0 form clusters that wrap around the end of the table.
     const anyHash = fc.oneof(fc.integer({ min: -6, max: 6 }), fc.integer());
     const anyHashes = fc.array(anyHash, { minLength: 40, maxLength: 40 });
     const anySteps = fc.array(fc.nat(39), { maxLength: 400, size: "max" });
-    fc.assert(
+    await fc.assert(
       fc.property(anyHashes, anySteps, (hashes, steps) => {
         const index = new KeyIndex(1);
         const hashByValue = new Map<number, number>();

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { hash52, Prng } from "../../../src/base/index.ts";
 import { EMPTY_TOTALS } from "../../../src/state-machine/index.ts";
@@ -29,7 +29,7 @@ const anyStep = fc.record({
 });
 
 describe("table rows that are grouped under a counter key", () => {
-  it("match a Map in lookups, sorted pages and deletions while random changes interleave with the steps of a flush to disk", () => {
+  it("match a Map in lookups, sorted pages and deletions while random changes interleave with the steps of a flush to disk", async () => {
     const property = fc.property(fc.array(anyStep, { maxLength: 60, size: "max" }), (steps) => {
       const disk = new MemoryDisk();
       const rows = NOTES.open(disk, EMPTY_TOTALS, { bytesMax: 0, seed: 1 });
@@ -64,7 +64,7 @@ describe("table rows that are grouped under a counter key", () => {
         );
       }
     });
-    fc.assert(property, { numRuns: cases(200) });
+    await fc.assert(property, { numRuns: cases(200) });
   });
 
   it.each(["delete", "deleteLowest"])(

@@ -1,12 +1,12 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { SmallMap } from "../../../src/state-machine/working-set/small-map.ts";
 import { ownSeed } from "../../support/cases.ts";
 
 const KEYS = ["", "a", "b"];
 
-it("a small map has the same entries as a built-in Map, in the same order, after any sets and deletes", () => {
-  fc.assert(
+it("a small map has the same entries as a built-in Map, in the same order, after any sets and deletes", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.constantFrom(...KEYS), fc.boolean()), { maxLength: 12 }), (steps) => {
       const [map, model] = [new SmallMap<number>(), new Map<string, number>()];
       for (const [value, [key, isSet]] of steps.entries()) {

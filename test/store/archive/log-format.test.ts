@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { crc32c } from "../../../src/base/index.ts";
 import { type EntryBody, NO_CONFIGURATION } from "../../../src/raft/index.ts";
@@ -32,7 +32,7 @@ function decodeAll(mark: LogMark, entries: Uint8Array): unknown {
 }
 
 describe("the archived log's format", () => {
-  it("returns any entries with their indexes, checksums and chain hashes", () => {
+  it("returns any entries with their indexes, checksums and chain hashes", async () => {
     const anyFrame = fc.record({ bodies: fc.array(anyBody), term: anyHash, digest: anyHash, time: anyHash });
     const property = fc.property(fc.array(anyFrame), (frames) => {
       let last = { index: START.index, chain: START.chain };
@@ -48,7 +48,7 @@ describe("the archived log's format", () => {
       expect(content?.frames).toMatchObject(written.map(({ mark }) => mark));
       expect(content?.frames.map(decodeEntries)).toEqual(written.map(({ entries }) => entries));
     });
-    fc.assert(property, { numRuns: cases(200) });
+    await fc.assert(property, { numRuns: cases(200) });
   });
 
   it("refuses entries that were changed before their frame got its checksum", () => {
@@ -75,12 +75,14 @@ describe("the archived log's format", () => {
     expect(() => decodeAll({ ...START, digest: 0, time: 0 }, entry)).toThrow(newer);
   });
 
-  it("stores the end of a finished file in its name", () => {
+  it("stores the end of a finished file in its name", async () => {
     const anyEnd = fc.option(fc.record({ index: anyHash, chain: anyHash, time: anyHash }), {
       nil: undefined,
     });
     const anyName = fc.record({ createdAt: fc.integer({ min: 0, max: 2 ** 46 }), end: anyEnd });
-    fc.assert(fc.property(anyName, (name) => void expect(parseLogName(formatLogName(name))).toEqual(name)));
+    await fc.assert(
+      fc.property(anyName, (name) => void expect(parseLogName(formatLogName(name))).toEqual(name)),
+    );
   });
 
   it.each([

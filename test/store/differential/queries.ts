@@ -17,7 +17,7 @@ export interface Queries {
 /** Pages through the history as a watcher does. Returns the latest change of each counter, in revision order. */
 export function watch(machine: Queries, after: number, limit: number): readonly CounterChange[] {
   const latest = new Map<string, CounterChange>();
-  for (let cursor = after; cursor < machine.totals().revision; ) {
+  for (let cursor = after; cursor < machine.totals().revision;) {
     const { changes, upTo, since } = machine.changes(cursor, limit);
     if (since > cursor) throw new Error(`the history after revision ${cursor} is lost up to ${since}`);
     if (upTo <= cursor || changes.length > limit) throw new Error(`a bad page after revision ${cursor}`);

@@ -69,7 +69,7 @@ async function findRecords(
   const options = { ...LINEARIZABLE, needs: () => [...listingNeeds(call), ...operates] };
   const found: ListedChange[] = [];
   let next = beforeSerial;
-  for (let examined = 0; examined < EXAMINED_MAX; ) {
+  for (let examined = 0; examined < EXAMINED_MAX;) {
     // One more record shows whether there is a next page.
     const size = examined === 0 ? Math.min(limit + 1, RECORDS_PER_READ_MAX) : RECORDS_PER_READ_MAX;
     const wanted = { kind: "changeRecords", among, beforeSerial: next, limit: size } as const;

@@ -92,7 +92,7 @@ function* findPlan(subject: string): Reads<Obstacle[]> {
 
 /** Returns the first keys under `prefix` that are neither a period, nor the window or the slots, of one of these policies. */
 function* findOtherKeys(policies: readonly Policy[], prefix: string): Reads<string[]> {
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const { rows } = yield* readAnswer({ kind: "list", prefix, after, limit: PERIODS_MAX, withSmall: true });
     const others = new Set(rows.map(({ key }) => key));
     for (const policy of policies) {

@@ -57,7 +57,7 @@ function mayRepeatName(
 
 /** The periods that overlap `period`, or the instant before it. */
 function* periodsTouching(per: string, { from, until }: CalendarPeriod): Generator<CalendarPeriod> {
-  for (let time = Math.max(0, from - 1); time < until; ) {
+  for (let time = Math.max(0, from - 1); time < until;) {
     const period = periodAt(per, time);
     yield period;
     time = period.until;
