@@ -26,7 +26,15 @@ async function bootstrap(root: string): Promise<void> {
     ...filter,
   ]);
   const mirror = sources.split("\n").filter((uri) => uri.startsWith("http"));
-  await run(["debootstrap", "--variant=minbase", release, root, ...mirror.slice(0, 1)]);
+  // Node.js is linked with libatomic, which the official image also has.
+  await run([
+    "debootstrap",
+    "--variant=minbase",
+    "--include=libatomic1",
+    release,
+    root,
+    ...mirror.slice(0, 1),
+  ]);
   rmSync(join(root, "var/cache/apt"), { recursive: true });
 }
 
