@@ -4,7 +4,6 @@ import { expect, it } from "vitest";
 import { NodeClient } from "../../src/client/index.ts";
 import { PAUSED_SETTING } from "../../src/state-machine/index.ts";
 import { OPERATOR } from "../api/kits/kit.ts";
-import { collect } from "../support/collect.ts";
 import { memoryCluster } from "./memory-cluster.ts";
 
 it("changes.list() yields the changes of all pages with exact amounts, and leaves out the fields that are null", async () => {
@@ -12,7 +11,7 @@ it("changes.list() yields the changes of all pages with exact amounts, and leave
   await connect().policies.put("api", { max: 5, window: "1m" });
   for (const max of [1n, 2n ** 62n])
     await client.policies.override("api", "a/b", { max }, { reason: " 100% größer " });
-  const changes = await collect(client.changes.list({ subject: "a/b", limit: 1 }));
+  const changes = await Array.fromAsync(client.changes.list({ subject: "a/b", limit: 1 }));
   expect(changes).toMatchObject([
     { by: "operator", reason: "100% größer", subject: "a/b", before: { max: 1n }, after: { max: 2n ** 62n } },
     { kind: "override" },

@@ -57,8 +57,9 @@ export async function open(browser: Browser, url: string, options: PageOptions =
 export function messagePattern(name: string, ...values: readonly string[]): RegExp {
   const template: string = JSON.parse(readFileSync(join(import.meta.dirname, SNAPSHOT), "utf8"))[name];
   const parts = template.split(/\{(\d)\}/);
-  const escaped = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
-  return new RegExp(parts.map((part, at) => (at % 2 === 0 ? escaped(part) : values[Number(part)])).join(""));
+  return new RegExp(
+    parts.map((part, at) => (at % 2 === 0 ? RegExp.escape(part) : values[Number(part)])).join(""),
+  );
 }
 
 /** Waits until the element has text, and returns it. */

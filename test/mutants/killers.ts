@@ -201,7 +201,7 @@ export async function runTests(
 ): Promise<Finding & { readonly ran: number }> {
   const tests = declared.map((one) => ({ declared: one, ...testOf(one) }));
   const files = [...new Set(tests.map(({ file }) => file))];
-  const pattern = tests.map(({ title }) => title.replace(/[.*+?^${}()|[\]\\]/g, "\\$&")).join("|");
+  const pattern = tests.map(({ title }) => RegExp.escape(title)).join("|");
   const beganMs = performance.now();
   const outcomes = await outcomesOf(cwd, { files, pattern, isFull });
   const nothing = { seed: undefined, seeds: undefined, ms: performance.now() - beganMs, ran: 0 };

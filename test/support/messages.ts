@@ -23,11 +23,7 @@ declare module "vitest" {
   }
 }
 
-function literal(text: string): string {
-  return text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
-}
-
-const TEMPORARY_FOLDER = new RegExp(`${literal(tmpdir())}/[\\w.-]+`, "g");
+const TEMPORARY_FOLDER = new RegExp(`${RegExp.escape(tmpdir())}/[\\w.-]+`, "g");
 const LOOPBACK_PORT = /(?<=127\.0\.0\.\d+:|localhost:)\d+/g;
 
 /** Replaces the values by `{0}`, `{1}` and so on. Returns `undefined` if the text lacks one. */
@@ -35,7 +31,7 @@ function toTemplate(text: string, values: readonly Value[]): string | undefined 
   // Private-use characters mark the values, so that one value never matches the placeholder of another.
   let marked = text;
   for (const [at, value] of values.entries()) {
-    const source = value instanceof RegExp ? value.source : `(?<!\\w)${literal(String(value))}(?!\\w)`;
+    const source = value instanceof RegExp ? value.source : `(?<!\\w)${RegExp.escape(String(value))}(?!\\w)`;
     const pattern = new RegExp(source);
     if (!pattern.test(marked)) return undefined;
     marked = marked.replace(pattern, String.fromCharCode(0xe000 + at));

@@ -1,7 +1,6 @@
 import { expect, it, onTestFinished } from "vitest";
 import { ProcessCluster } from "../../../chaos/index.ts";
 import type { ChangeRecord, RaftallyClient } from "../../../src/client/index.ts";
-import { collect } from "../../support/collect.ts";
 import { until } from "../../support/until.ts";
 
 const WRITERS = 4;
@@ -47,7 +46,7 @@ it("each acknowledged change has exactly one record at every node, through three
   await Promise.all([...writers, kill().finally(() => (isDone = true))]);
   const histories: ChangeRecord[][] = [];
   for (const { id } of cluster.nodes)
-    histories.push(await collect(cluster.clientOf(id, { timeoutMs: 120_000 }).changes.list()));
+    histories.push(await Array.fromAsync(cluster.clientOf(id, { timeoutMs: 120_000 }).changes.list()));
   const [history = [], ...others] = histories;
   expect(history.flatMap(({ reason }) => reason ?? []).sort()).toEqual(acknowledged.sort());
   expect(history).toHaveLength(acknowledged.length + 3);

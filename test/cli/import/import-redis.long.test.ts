@@ -76,12 +76,6 @@ it("a Redis import exits with 1 if Redis closes every connection, and does not p
   expect(ran.error).not.toContain("secret-word");
 });
 
-async function toArray<T>(items: AsyncIterable<T>): Promise<T[]> {
-  const all: T[] = [];
-  for await (const item of items) all.push(item);
-  return all;
-}
-
 /** Scans a stub of Redis, for replies that a real server gives only in a race or in a later version. */
 async function scanStub(keys: readonly string[], stub: object): Promise<readonly [RedisCounter[], unknown]> {
   const redis = { scanBufferStream: () => [keys.map((key) => Buffer.from(key))], ...stub };
@@ -90,7 +84,7 @@ async function scanStub(keys: readonly string[], stub: object): Promise<readonly
     keyPrefix: "",
     hashFields: true,
   });
-  return [(await toArray(scan.counters())).flat(), scan.skipped];
+  return [(await Array.fromAsync(scan.counters())).flat(), scan.skipped];
 }
 
 it("a Redis import deletes the existing counter of a key whose expiry is already past by the cluster's clock, and copies the other keys", async () => {
@@ -161,7 +155,7 @@ async function migration(context: TestContext): Promise<Migration> {
       return raftally(["import", source, ...cluster, ...flags.split(" ")], {}, answer);
     },
     counters: async () => {
-      const all = await toArray(client.counters({ limit: 1_000 }));
+      const all = await Array.fromAsync(client.counters({ limit: 1_000 }));
       return Object.fromEntries(all.map(({ key, value }) => [key, Number(value)]));
     },
   };

@@ -1,6 +1,0 @@
-/** Like `Array.fromAsync`, which the project's TypeScript library lacks. */
-export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const all: Item[] = [];
-  for await (const item of items) all.push(item);
-  return all;
-}
