@@ -14,9 +14,7 @@ const UNHEALTHY_MINUTES = 5;
  */
 const WITHOUT_HEADERS_TIMEOUT = {
   dispatch(options: object, handler: object): unknown {
-    const dispatcher =
-      Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.2")) ??
-      Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.1"));
+    const dispatcher = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.2"));
     return dispatcher.dispatch({ ...options, headersTimeout: 0 }, handler);
   },
 };
