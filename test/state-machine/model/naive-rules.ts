@@ -48,7 +48,7 @@ interface MaxChange {
   since: number;
 }
 
-/** The search for a period's highest allowance considers this many of the latest changes of plan. */
+/** The search for a period's highest allowance considers this many of the latest changes of plan, and of each owner's edits. */
 const SEARCHED_CHANGES = 16;
 
 export class MaxHistory {
@@ -92,7 +92,8 @@ export class MaxHistory {
 
   /**
    * The highest limit from the ms `first` to the ms `last`.
-   * @param searchedUntil - only the latest changes of plan up to this ms count, and the edits of their plans.
+   * @param searchedUntil - only the latest changes of plan up to this ms count, and the latest edits of those plans, the policy
+   * and the override.
    */
   highest(subject: string, first: number, last: number, end?: number, searchedUntil?: number): bigint {
     const searched =
@@ -106,15 +107,16 @@ export class MaxHistory {
   /** Returns undefined if the search leaves out no change. */
   #searchedTimes(subject: string, first: number, until: number): number[] | undefined {
     const timeline = this.#plans.timeline(subject);
-    const changes = timeline.filter(
-      ({ since, plan }, at) => first < since && since <= until && plan !== timeline[at - 1]?.plan,
+    const isInRange = ({ since }: { readonly since: number }): boolean => first < since && since <= until;
+    const changes = timeline.filter((phase, at) => isInRange(phase) && phase.plan !== timeline[at - 1]?.plan);
+    const phases = [timeline.findLast(({ since }) => since <= first), ...changes.slice(-SEARCHED_CHANGES)];
+    const owners = new Set([undefined, subject, ...phases.map((phase) => phase?.plan)]);
+    const edits = [...owners].map((owner) =>
+      this.#changes.filter((change) => change.subject === owner && isInRange(change)),
     );
-    if (changes.length <= SEARCHED_CHANGES) return undefined;
-    const searched = changes.slice(-SEARCHED_CHANGES);
-    const plans = [timeline.findLast(({ since }) => since <= first), ...searched].map((phase) => phase?.plan);
-    const owners = [undefined, subject, ...plans];
-    const edits = this.#changes.filter((change) => owners.includes(change.subject));
-    return [...searched, ...edits].map(({ since }) => since);
+    const series = [changes, ...edits];
+    if (series.every(({ length }) => length <= SEARCHED_CHANGES)) return undefined;
+    return series.flatMap((all) => all.slice(-SEARCHED_CHANGES).map(({ since }) => since));
   }
 
   /** Each different limit from the ms `first` to the ms `last`. */
