@@ -39,6 +39,8 @@ it.for([6, 7, 8])(
       authority.cert,
     );
 
+    // The fetch of Node.js ignores the global dispatcher of undici 6, and with it that version's interceptors and mocks.
+    const isIgnored = undici === 6;
     node.asked.forEach(note);
     expect(transports).toEqual({
       standard: "dispatch",
@@ -50,6 +52,7 @@ it.for([6, 7, 8])(
       "replaced-after": "fetch",
       "proxy-of-fetch": "fetch",
       interceptor: "fetch",
+      ...(isIgnored && { mocked: "fetch" }),
     });
     expect(node.asked.find(({ path }) => path.includes("token"))?.headers.authorization).toBe(
       "Bearer secret",
@@ -57,8 +60,7 @@ it.for([6, 7, 8])(
     expect(JSON.parse(printed)).toEqual({
       "replaced before the import": true,
       "replaced after the import": true,
-      interceptor: true,
-      mocked: 42,
+      ...(isIgnored ? { mocked: 1 } : { interceptor: true, mocked: 42 }),
     });
   },
 );

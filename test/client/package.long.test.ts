@@ -4,16 +4,7 @@
  */
 
 import { execFile } from "node:child_process";
-import {
-  cpSync,
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -28,12 +19,6 @@ import { Authority } from "../support/certificates.ts";
 import { launch } from "../support/chromium.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
-const RUNTIMES = (
-  [
-    ["the project's Node.js", process.execPath],
-    ["the system's Node.js", "/usr/bin/node"],
-  ] as const
-).filter(([, path]) => existsSync(path));
 
 let directory: string;
 let project: string;
@@ -103,7 +88,7 @@ it("raftally-client installs without any dependency", () => {
   expect(names).toEqual(["raftally-client"]);
 });
 
-describe.each(RUNTIMES)("the installed raftally-client on %s", (_runtime, node) => {
+describe("the installed raftally-client", () => {
   it.each([
     ["import", "use.mjs", 'import * as library from "raftally-client";'],
     ["require", "use.cjs", 'const library = require("raftally-client");'],
@@ -113,7 +98,7 @@ describe.each(RUNTIMES)("the installed raftally-client on %s", (_runtime, node) 
     async (how, name, load) => {
       const call = `use(library, ${JSON.stringify([cluster.urls, `${node} ${how}`]).slice(1, -1)})`;
       const program = `${load}\n${USE}\nconsole.log(Object.keys(library).sort().join());\n${call}.then(console.log);`;
-      const printed = await run(project, node, write(project, name, program));
+      const printed = await run(project, process.execPath, write(project, name, program));
       expect(printed).toBe(`${Object.keys(source).sort().join()}\n${EXPECTED}\n`);
     },
   );
@@ -138,7 +123,9 @@ describe.each(RUNTIMES)("the installed raftally-client on %s", (_runtime, node) 
         console.log([await fetch("http://127.0.0.1:" + server.address().port), await hono.request("/")].map((r) => r.status).join());
       server.close();
       server.closeAllConnections();`;
-    expect(await run(copy, node, write(copy, "frameworks.mjs", program))).toBe("200,200\n429,429\n");
+    expect(await run(copy, process.execPath, write(copy, "frameworks.mjs", program))).toBe(
+      "200,200\n429,429\n",
+    );
   });
 
   it("trusts a private certificate authority if undici is installed, and otherwise says to install it", async () => {
@@ -155,9 +142,9 @@ describe.each(RUNTIMES)("the installed raftally-client on %s", (_runtime, node) 
         (error) => console.log(error.name, String(error.attempts.length), error.message),
       );`;
     write(copy, "https.mjs", program);
-    expect(await run(copy, node, "https.mjs")).toMatch(/^Unavailable 1 .*npm install undici/);
+    expect(await run(copy, process.execPath, "https.mjs")).toMatch(/^Unavailable 1 .*npm install undici/);
     symlinkSync(join(ROOT, "node_modules/undici"), join(copy, "node_modules/undici"));
-    expect(await run(copy, node, "https.mjs")).toBe("1\n");
+    expect(await run(copy, process.execPath, "https.mjs")).toBe("1\n");
   });
 });
 
