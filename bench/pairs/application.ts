@@ -3,7 +3,7 @@
  * rounds, which it runs before it replies. A failed call ends the process.
  */
 
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 import { RedisConnection } from "../../chaos/index.ts";
 import { SUBJECTS } from "../application/job.ts";
 import { openLibrary } from "../application/libraries.ts";
@@ -23,11 +23,15 @@ function openHttp(method: "GET" | "POST", path: string, number: number): Call {
   const work = { urls: [url], connections: callers, method, paths: [path], keys: SUBJECTS, weight: 1 };
   const caller = new HttpCaller(work, number);
   let answered = (): void => undefined;
-  const socket = connect({ host: "127.0.0.1", port: portOf(url), noDelay: true });
-  socket.on("data", (bytes: Buffer) => caller.hear(bytes) === "done" && answered());
+  let socket: Socket | undefined;
   return () =>
     new Promise<void>((resolve) => {
       answered = resolve;
+      // A node closes a connection that stays silent for 10 s, and the other side can take longer to start.
+      socket ??= connect({ host: "127.0.0.1", port: portOf(url), noDelay: true }).on(
+        "data",
+        (bytes: Buffer) => caller.hear(bytes) === "done" && answered(),
+      );
       socket.write(caller.request());
     });
 }

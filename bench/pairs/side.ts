@@ -99,6 +99,7 @@ export class Side {
   #reply(): Promise<void> {
     return new Promise((resolve, reject) => {
       const onExit = (): void => reject(new Error(`${this.#name}: the application has failed`));
+      if (!this.#application.connected) return onExit();
       this.#application.once("exit", onExit).once("message", () => {
         this.#application.off("exit", onExit);
         resolve();
