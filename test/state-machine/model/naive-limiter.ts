@@ -460,7 +460,8 @@ export class NaiveLimiter {
       if (counter === undefined || period === undefined) return undefined;
       const real = defined(decided, "model: a period with a counter has a result");
       const divides = isRebilled(real) || (isForced && real.leftOut === undefined);
-      const max = period.until > this.#now + 1 ? this.#currentMax(name, subject) : real.max;
+      const running = policy.history.runningMax(subject, period.until, this.#currentMax(name, subject));
+      const max = period.until > this.#now + 1 ? running : real.max;
       const amounts = policy.credits.rebillPeriod({ subject, period, now: this.#now }, max, {
         divides,
         isForced,

@@ -91,6 +91,16 @@ export class MaxHistory {
   }
 
   /**
+   * The limit of a period that has not ended. If usage is dated ahead, `newPeriod` ends the period after that usage, and the
+   * period keeps its plan until then.
+   * @param current - the limit of the subject's latest plan or override.
+   */
+  runningMax(subject: string, until: number, current: bigint): bigint {
+    const isEnding = this.#plans.timeline(subject).some(({ since }) => since === until);
+    return isEnding ? this.maxAt(subject, until - 1) : current;
+  }
+
+  /**
    * The highest limit from the ms `first` to the ms `last`.
    * @param searchedUntil - only the latest changes of plan up to this ms count, and the latest edits of those plans, the policy
    * and the override.
