@@ -96,7 +96,7 @@ describe("the installed raftally-client", () => {
   ])(
     "has all exports, and increments, limits and watches at a real cluster, when it is loaded through %s",
     async (how, name, load) => {
-      const call = `use(library, ${JSON.stringify([cluster.urls, `${node} ${how}`]).slice(1, -1)})`;
+      const call = `use(library, ${JSON.stringify([cluster.urls, how]).slice(1, -1)})`;
       const program = `${load}\n${USE}\nconsole.log(Object.keys(library).sort().join());\n${call}.then(console.log);`;
       const printed = await run(project, process.execPath, write(project, name, program));
       expect(printed).toBe(`${Object.keys(source).sort().join()}\n${EXPECTED}\n`);
