@@ -3,9 +3,10 @@ import { syncBuiltinESMExports } from "node:module";
 import { join } from "node:path";
 import { MessagePort } from "node:worker_threads";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { blameEntry, EntryFailure } from "../../src/store/entry-failure.ts";
 import { joinFlush, PIECE_VALUES, splitFlush } from "../../src/store/state/flush-pieces.ts";
 import { FlushThread } from "../../src/store/state/flush-thread.ts";
-import { openToRead } from "../../src/store/state/sqlite-schema.ts";
+import { openToRead, openToWrite } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { CLUSTER, INITIAL, LogMaker, makeDirectory, removeDirectory } from "./state-log.ts";
 
@@ -38,6 +39,24 @@ describe("the thread that flushes applied changes to state.db", { timeout: 60_00
     const log = new LogMaker(1);
     state.apply([log.adds("k", 0, 1_000), log.adds("k", 0, 1)], false);
     expect([state.flushed, thread.isBusy]).toEqual([1, true]);
+  });
+
+  it("reports a row that SQLite rejects as an error of a log entry, and not of the storage", async () => {
+    const failure = Promise.withResolvers<unknown>();
+    state.close();
+    thread.stop();
+    const database = openToWrite(options().path, 1);
+    database.exec("CREATE TRIGGER rejects BEFORE INSERT ON counters BEGIN SELECT RAISE(ABORT, 'no'); END");
+    database.close();
+    thread = new FlushThread({ ...options(), onFailure: failure.resolve });
+    state = new StateDatabase(options(), thread);
+    const entry = new LogMaker(1).adds("k", 0, 1);
+    state.apply([entry], false);
+    state.beginFlush();
+    const error = await failure.promise;
+    state.discard();
+    expect(error).toMatchObject({ code: "SQLITE_CONSTRAINT_TRIGGER" });
+    expect(blameEntry(error, entry)).toBeInstanceOf(EntryFailure);
   });
 
   it("receives a flush of 9,000 rows in pieces, and stores the state from the flush's start, without changes applied between the pieces", async () => {

@@ -22,7 +22,9 @@ export interface FlushReply {
   /** Marks the extra reply that a flush gets before its checkpoint. */
   readonly isCommitted?: true;
   /** The fields that distinguish a storage error from an error that a log entry caused (see `blameEntry`). */
-  readonly error?: Pick<Error, "name" | "message"> & Readonly<Record<"code" | "syscall", string | undefined>>;
+  readonly error?: Pick<NodeJS.ErrnoException, "name" | "message" | "syscall"> & {
+    readonly code: string | undefined;
+  };
 }
 
 export interface FlushWorkerOptions {

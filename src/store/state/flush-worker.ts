@@ -73,7 +73,8 @@ function replyTo(request: FlushRequest): FlushReply {
     return {};
   } catch (error) {
     const { name, message, code, syscall } = error as NodeJS.ErrnoException;
-    return { error: { name, message, code, syscall } };
+    // `blameEntry` takes every error with the field `syscall` for an error of the storage.
+    return { error: { name, message, code, ...(syscall === undefined ? {} : { syscall }) } };
   }
 }
 
