@@ -4,10 +4,14 @@
  *
  * Rows are compared within a *slot*: one subject, time and label. A new row is a change if the slot has an imported row with the
  * same sign that the file lacks, unless refunds cancel all that the file lacks there.
+ *
+ * A stored row is usually in the period of its time. A change of plan can end a period in the past, however, and the rows since
+ * that end then stay in the ended period.
  */
 
 import { DAY_MS, PAGE_MAX } from "../../base/index.ts";
 import { type RaftallyClient, type RecordedEvent, Refused } from "../../client/index.ts";
+import { LONGEST_PERIOD_MS, type PeriodUnit, takesAnchor } from "../../state-machine/index.ts";
 import { Concurrency } from "./concurrency.ts";
 import { derivePrefix, type ImportedEvent, isDerivedId } from "./usage-events.ts";
 import { findOpenPeriods, type OpenPeriod } from "./usage-periods.ts";
@@ -30,6 +34,7 @@ interface ChangedRow {
 
 export interface UsageFile {
   readonly policy: string;
+  readonly per: PeriodUnit;
   /** The time of each subject's earliest row. */
   readonly earliest: ReadonlyMap<string, number>;
   /** The period of that row, if it takes new events. */
@@ -41,6 +46,7 @@ export interface UsageFile {
 }
 
 const toSlot = (subject: string, at: number, label = ""): string => `${subject}\n${at}\n${label}`;
+const toRowName = (subject: string, event: string): string => `${subject}\n${event}`;
 const isRefund = ({ by }: StoredRow): boolean => by < 0n;
 const sum = (rows: readonly StoredRow[]): bigint => rows.reduce((total, { by }) => total + by, 0n);
 const contains = (period: OpenPeriod | undefined, at: number): boolean =>
@@ -53,6 +59,11 @@ export class ChangedRows {
   /** The period that was last found for each subject. */
   readonly #periods: Map<string, OpenPeriod>;
   readonly #readKeys = new Set<string>();
+  /** For each subject, the latest time of a row that can be in an ended period. */
+  readonly #spillsUntil = new Map<string, number>();
+  readonly #listedSubjects = new Set<string>();
+  /** A period that has ended this long before a row's time can have the row. Only a period with an anchor can end in the past. */
+  readonly #spillMs: number;
   #runningReads = 0;
   /** The imported rows and the refunds that the cluster has, and the file has not shown yet, by subject and ID. */
   readonly #missing = new Map<string, StoredRow & { readonly slot: string }>();
@@ -63,6 +74,7 @@ export class ChangedRows {
     this.#client = client;
     this.#file = file;
     this.#periods = new Map(file.earliestPeriods);
+    this.#spillMs = takesAnchor(file.per) ? LONGEST_PERIOD_MS[file.per] : 0;
   }
 
   /** Returns one row for each changed total. @param batches - the file's rows, with their derived IDs. */
@@ -70,9 +82,10 @@ export class ChangedRows {
     if (await this.#hasNoUsage()) return [];
     for await (const batch of batches) {
       await this.#readPeriods(batch);
+      if (this.#spillMs > 0) await this.#readEndedPeriods(batch);
       for (const row of batch) {
         const slot = toSlot(row.subject, row.at, row.label);
-        if (this.#missing.delete(`${row.subject}\n${row.event}`) || !this.#slots.has(slot)) continue;
+        if (this.#missing.delete(toRowName(row.subject, row.event)) || !this.#slots.has(slot)) continue;
         const added = this.#slots.get(slot) ?? [];
         added.push(row);
         this.#slots.set(slot, added);
@@ -108,7 +121,7 @@ export class ChangedRows {
     try {
       const page = await this.#client.usage.page({
         policy,
-        since: new Date(first),
+        since: new Date(Math.max(0, first - this.#spillMs)),
         at: new Date(last),
         limit: 1,
       });
@@ -132,6 +145,23 @@ export class ChangedRows {
         rows.filter(({ at }) => at !== asked[index]?.at && !contains(periods[index], at)),
       );
     }
+  }
+
+  /** Lists a subject's periods only if it has a new row that can be in an ended one, because each list takes a request of its own. */
+  async #readEndedPeriods(batch: readonly ImportedEvent[]): Promise<void> {
+    const { policy, earliest, last } = this.#file;
+    const doubtful = batch.filter(
+      ({ subject, event, at }) =>
+        at <= (this.#spillsUntil.get(subject) ?? 0) && !this.#missing.has(toRowName(subject, event)),
+    );
+    const subjects = new Set(doubtful.map(({ subject }) => subject)).difference(this.#listedSubjects);
+    await this.#concurrency.map([...subjects], async (subject) => {
+      this.#listedSubjects.add(subject);
+      const since = new Date(Math.max(0, (earliest.get(subject) ?? 0) - this.#spillMs));
+      // An expired period has no rows to compare, so its warning is ignored.
+      const query = { policy, subject, since, at: new Date(last), onWarning: (): void => undefined };
+      for await (const { key } of this.#client.usage.list(query)) await this.#readCounter(subject, key);
+    });
   }
 
   #findPeriod({ subject, at }: ImportedEvent): OpenPeriod | undefined {
@@ -164,6 +194,7 @@ export class ChangedRows {
     const isRecent = ({ recordedAt }: RecordedEvent): boolean =>
       new Date(recordedAt).getTime() >= earliest - DAY_MS;
     let cursor: string | undefined;
+    let oldest: RecordedEvent | undefined;
     this.#runningReads++;
     do {
       const share = Math.min(PAGE_MAX, Math.ceil(SHARED_EVENTS / this.#runningReads));
@@ -173,11 +204,16 @@ export class ChangedRows {
         const time = new Date(at).getTime();
         if (time < earliest || time > this.#file.last || (by >= 0 && !isDerivedId(event))) continue;
         const slot = toSlot(subject, time, label);
-        this.#missing.set(`${subject}\n${event}`, { event, by: BigInt(by), slot });
+        this.#missing.set(toRowName(subject, event), { event, by: BigInt(by), slot });
         this.#slots.set(slot, this.#slots.get(slot));
       }
+      oldest = page.events.at(-1) ?? oldest;
       cursor = page.events.every(isRecent) ? page.cursor : undefined;
     } while (cursor !== undefined);
     this.#runningReads--;
+    // An ended period has only the rows that were recorded before its successor's first event.
+    const spillsUntil =
+      oldest === undefined ? Number.POSITIVE_INFINITY : new Date(oldest.recordedAt).getTime() + DAY_MS;
+    this.#spillsUntil.set(subject, Math.max(spillsUntil, this.#spillsUntil.get(subject) ?? 0));
   }
 }
