@@ -54,7 +54,8 @@ const EXACT_UNITS = [
 
 /** Formats a positive duration so that {@link durationMs} reads it back: "1m", "400d", "1h30m". */
 export function formatExactDuration(ms: number): string {
-  let [text, left] = ["", ms];
+  let text = "";
+  let left = ms;
   for (const [unit, unitMs] of EXACT_UNITS) {
     if (left >= unitMs) text += `${Math.floor(left / unitMs)}${unit}`;
     left %= unitMs;

@@ -37,7 +37,8 @@ export async function startTestNode(options: TestNodeOptions = {}): Promise<Test
   // An older Node.js cannot load these modules.
   const { superviseNode } = await import("../cli/serve/supervisor/index.ts");
   const { reservePort } = await import("../cli/shared/index.ts");
-  const [port, redisPort] = [options.port || (await reservePort()), await reservePort()];
+  const port = options.port || (await reservePort());
+  const redisPort = await reservePort();
   const args = [
     ...["--port", `${port}`, "--listen-redis", `127.0.0.1:${redisPort}`],
     ...["--secret", randomBytes(24).toString("hex"), ...(options.args ?? [])],

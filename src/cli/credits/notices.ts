@@ -31,7 +31,8 @@ export const noticesCommand: Command = command({
   exits: USUAL_EXITS,
   run: (parsed, terminal) =>
     explainingErrors(parsed, terminal, "list the notices", async () => {
-      const [{ notices }, { json }] = [createClient(parsed.values), parsed.values];
+      const { notices } = createClient(parsed.values);
+      const { json } = parsed.values;
       let { cursor, limit: left = Infinity } = parsed.values;
       for (let more = true; more && left > 0;) {
         const page = await notices.page({ cursor, limit: Math.min(left, PAGE_MAX) });

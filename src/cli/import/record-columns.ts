@@ -66,7 +66,8 @@ export function fitsRole(name: string, role: Role, values: Values): boolean {
 }
 
 function findUsual<Named extends Pick<Column, "name">>(columns: readonly Named[], role: Role) {
-  const [found, fallback] = [findNamed(columns, NAMES[role]), FALLBACK_NAMES[role]];
+  const found = findNamed(columns, NAMES[role]);
+  const fallback = FALLBACK_NAMES[role];
   return found.length > 0 || fallback === undefined ? found : findNamed(columns, [fallback]);
 }
 
@@ -74,7 +75,8 @@ function findUsual<Named extends Pick<Column, "name">>(columns: readonly Named[]
 export function findRole(columns: readonly Column[], role: Role, values: Values): readonly Column[] {
   const constant = findConstant(role, values);
   if (constant !== undefined) return [{ index: -1, name: `--${role}`, constant }];
-  const [choice, option] = [values[`${role}Column`], `--${role}-column`];
+  const choice = values[`${role}Column`];
+  const option = `--${role}-column`;
   if (choice !== undefined) return choice === "none" ? [] : findParts(columns, choice, option);
   const found = findUsual(columns, role);
   if (found.length < 2) return found;

@@ -22,7 +22,8 @@ const WITHOUT_HEADERS_TIMEOUT = {
 /** Returns a `fetch` that waits for the headers until `node` has not passed `probe` for 5 minutes. */
 export function fetchWhileHealthy(node: Pick<NodeClient, "probe">, probe: "readyz" | "livez"): typeof fetch {
   return async (input, init) => {
-    const [unhealthy, settled] = [new AbortController(), new AbortController()];
+    const unhealthy = new AbortController();
+    const settled = new AbortController();
     const reason = new Error(`the node has not passed /${probe} for ${UNHEALTHY_MINUTES} minutes`);
     const deadline = setTimeout(() => unhealthy.abort(reason), UNHEALTHY_MINUTES * 60_000);
     const probing = setInterval(async () => {

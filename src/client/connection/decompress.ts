@@ -5,7 +5,8 @@
 /** The limit of `fetch`. Each decoder allocates its own buffers. */
 const CODINGS_MAX = 5;
 /** `Z_SYNC_FLUSH` and `BROTLI_OPERATION_FLUSH`, which accept a body without its trailer. */
-const [LENIENT_ZLIB, LENIENT_BROTLI] = [{ finishFlush: 2 }, { finishFlush: 1 }];
+const LENIENT_ZLIB = { finishFlush: 2 };
+const LENIENT_BROTLI = { finishFlush: 1 };
 
 interface Decoder extends AsyncIterable<Uint8Array> {
   on(event: "error", listener: () => void): Decoder;

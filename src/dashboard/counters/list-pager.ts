@@ -64,7 +64,10 @@ export class KeyPager {
   async #take({ client, signal }: Source, start: Position, count: number): Promise<Taken> {
     const { prefixes, match } = this.#scope;
     const rows = new Map<string, Row>();
-    let [next, merged, read, ageMs] = [start, 0, 0, 0];
+    let next = start;
+    let merged = 0;
+    let read = 0;
+    let ageMs = 0;
     let last: Row | undefined;
     while (next.prefix < prefixes.length && (rows.size < count || last?.periods !== undefined)) {
       const prefix = prefixes[next.prefix] ?? "";

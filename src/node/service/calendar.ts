@@ -183,7 +183,8 @@ function anchoredCalendar(unit: keyof typeof CALENDARS, anchor: string): Calenda
 /** A period lasts from when the clocks first reach its start until they first reach the start of the next period. */
 function datedPeriodAt({ near, start, name }: Calendar, zone: TimeZone, time: number): CalendarPeriod {
   for (let number = near(zone.localTime(time)); ;) {
-    const [from, until] = [zone.firstReached(start(number)), zone.firstReached(start(number + 1))];
+    const from = zone.firstReached(start(number));
+    const until = zone.firstReached(start(number + 1));
     if (from <= time && time < until) return { name: name(start(number)), from, until };
     number += time < from ? -1 : 1;
   }

@@ -152,7 +152,8 @@ export class ExpiryRows {
 
   /** All holds in a set of IDs, sorted by ID. Undefined if more than `limit` are stored, or have unflushed changes. */
   holds(set: string, limit: number): readonly ExpiryRow[] | undefined {
-    const [dirty = NO_IDS, flushing = NO_IDS] = [this.#dirtyHolds.get(set), this.#flushingHolds.get(set)];
+    const dirty = this.#dirtyHolds.get(set) ?? NO_IDS;
+    const flushing = this.#flushingHolds.get(set) ?? NO_IDS;
     if (dirty.size + flushing.size > limit) return undefined;
     // IDs have no control characters, so they sort after the members of a key's other expiry rows.
     const stored = this.#stored.range(BY_MEMBER, [set, GENERATION], limit + 1);
@@ -171,7 +172,8 @@ export class ExpiryRows {
     limit: number,
     changesMax: number,
   ): readonly ExpiryRow[] | undefined {
-    const [dirty = NO_IDS, flushing = NO_IDS] = [this.#dirtyHolds.get(set), this.#flushingHolds.get(set)];
+    const dirty = this.#dirtyHolds.get(set) ?? NO_IDS;
+    const flushing = this.#flushingHolds.get(set) ?? NO_IDS;
     if (dirty.size + flushing.size > changesMax) return undefined;
     const changed = new Set([...dirty, ...flushing]);
     const start = after ?? GENERATION;
@@ -191,7 +193,8 @@ export class ExpiryRows {
 
   /** Yields every hold once. The order depends on the flushes. */
   *allHolds(): Generator<ExpiryRow> {
-    const [dirty, flushing] = [this.#dirtyHolds, this.#flushingHolds];
+    const dirty = this.#dirtyHolds;
+    const flushing = this.#flushingHolds;
     for (const set of new Set([...dirty.keys(), ...flushing.keys()]))
       for (const id of new Set([...(dirty.get(set) ?? []), ...(flushing.get(set) ?? [])])) {
         const row = this.hold(set, id);

@@ -156,7 +156,8 @@ const PAST = tuple<PolicyPast>({
 
 function encodePolicy(policy: Policy): wire.Wire {
   const { id, settings, overrides, hasSubjectCalendars } = policy;
-  const [calendars, closings] = [CALENDARS.encode(policy.calendars), CLOSINGS.encode(policy.closings)];
+  const calendars = CALENDARS.encode(policy.calendars);
+  const closings = CLOSINGS.encode(policy.closings);
   const rest = wire.wireTuple([
     policy.past && PAST.encode(policy.past),
     policy.plans,

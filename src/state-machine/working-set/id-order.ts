@@ -48,7 +48,8 @@ export class IdOrder {
   }
 
   #find(id: string): number {
-    let [low, high] = [0, this.#ranges.length - 1];
+    let low = 0;
+    let high = this.#ranges.length - 1;
     while (low < high) {
       const middle = (low + high + 1) >> 1;
       if (compareKeys((this.#ranges[middle] as IdRange).from, id) <= 0) low = middle;

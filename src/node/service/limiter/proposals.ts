@@ -14,7 +14,8 @@ export function proposePeriod(schedule: Schedule, time: number): PeriodProposal 
   const { per, start } = defined(calendars[position], "limit: the first calendar covers all earlier time");
   const period = periodAt(per, time);
   const length = period.until - period.from;
-  const [nearby, legacyEnds] = [new Set<string>(), new Set<number>()];
+  const nearby = new Set<string>();
+  const legacyEnds = new Set<number>();
   for (const [at, calendar] of calendars.entries()) {
     const replacedAt = calendars[at + 1]?.since ?? Number.POSITIVE_INFINITY;
     if (replacedAt + 2 * length + (calendar.isLegacy ? LEGACY_AHEAD_MS : 0) < period.from) continue;
