@@ -88,7 +88,7 @@ describe.each(Object.entries(REQUESTS))("%s that needs several log entries", (_,
       api.service.onEntry = () => {
         api.service[failure] = NO_LEADER;
       };
-      await expectRefusal(await api.send(method, path), "OUTCOME_UNKNOWN");
+      await expectRefusal(await api.send(method, path), "OUTCOME_UNKNOWN", /NO_LEADER/);
       api.service.onEntry = undefined;
       api.service[failure] = undefined;
       expect(await countLeft(api)).toBeLessThan(SUBJECTS);
