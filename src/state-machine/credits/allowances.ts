@@ -18,10 +18,14 @@ export function findHorizons(
   period: PaidPeriod,
 ): readonly [own: number, spilled: number] {
   const { until, nominalUntil = until, searchUntil = until, paidUntil = 0, spillUntil = 0 } = period;
-  const closesAt = paidUntil + spillUntil > 0 ? closingTime(history.owner.policy.closings, nominalUntil) : 0;
+  if (Math.max(searchUntil, paidUntil, spillUntil) <= until) return [until, until];
+  const closesAt = closingTime(history.owner.policy.closings, nominalUntil);
+  const stampedUntil = history.view.behavior.endsSpillsAtClosing
+    ? Math.min(searchUntil, closesAt)
+    : searchUntil;
   return [
     Math.max(until, Math.min(paidUntil, closesAt)),
-    Math.max(until, searchUntil, Math.min(spillUntil, closesAt)),
+    Math.max(until, stampedUntil, Math.min(spillUntil, closesAt)),
   ];
 }
 

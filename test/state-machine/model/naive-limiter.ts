@@ -635,6 +635,7 @@ export class NaiveLimiter {
       note: this.#note.bind(this),
       hasSafeDefaults: () => this.hasSafeDefaults,
       takesExpiredGrants: () => this.hasBillingRecord,
+      endsSpillsAtClosing: () => this.hasBillingRecord,
       returnsCredit: () => this.hasLateTimers,
       offset: (key) => this.#read(`offset ${key}`)?.amount ?? 0n,
       datesOverage: () => this.hasSubscriptions,
