@@ -313,6 +313,21 @@ it("a rebill needs periods, usage, a valid cursor and cluster version 12", async
   expect(await api.refusal("POST", `${REBILL}?dryRun=true`)).toBe("UPGRADE_PENDING");
 });
 
+it("a rebill lists an upgraded subject within its new plan only if the typo may have saved its credit", async () => {
+  const api = await RebillBench.start();
+  await api.setPlan("pro", 500);
+  const usage = { saved: 120, small: 80, "no-grant": 120 };
+  for (const subject of ["saved", "small"])
+    await api.put(`tokens/subjects/${subject}/grants/pack`, { amount: 50 });
+  await api.typo(200, async () => {
+    for (const [subject, by] of Object.entries(usage)) await api.record("e", by, { subject });
+  });
+  for (const subject of Object.keys(usage)) await api.assign("pro", subject);
+  expect(await api.rebill()).toMatchObject([
+    { subject: "saved", changed: false, leftOut: { reason: "ownChange", amount: 0 } },
+  ]);
+});
+
 it("a rebill needs the customers permission for all that it can change", async () => {
   const api = await RebillBench.start();
   await api.record("first", 1);
