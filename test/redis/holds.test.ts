@@ -44,6 +44,18 @@ it.for([2, 1_000, 5_000])("a refused MSET of %i keys sets none of them", async (
 });
 
 it.for([
+  [1_325, /^\+OK/, 1_325],
+  [1_326, /^-ERR .* 700 KB/, 0],
+] as const)("an MSET of %i keys of 512 bytes is limited to 700 KB of keys", async ([count, reply, sum]) => {
+  const { api, send } = await start();
+  const pairs = Array.from({ length: count }, (_, at) => [`k${at}`.padEnd(512, "x"), "1"]);
+  const words = ["MSET", ...pairs.flat()];
+  const request = [`*${words.length}`, ...words.flatMap((word) => [`$${word.length}`, word])].join("; ");
+  expect(await send(request)).toMatch(reply);
+  expect(await api.get("/v1/sum?prefix=k")).toMatchObject({ sum });
+});
+
+it.for([
   "MULTI; MSET a 1 stock 10 b text; SET c 1; EXEC",
   `EVAL "redis.pcall('MSET','a',1,'stock','text') return redis.call('SET','c',1)" 0`,
 ])("a refused MSET in %s sets none of its keys, and the next command runs", async (commands) => {
