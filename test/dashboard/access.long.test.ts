@@ -117,6 +117,7 @@ it(
   LONG,
   async (context) => {
     const cluster = await stage.recorded(context, 1);
+    cluster.set("n1", { status: { anonymousFrom: "network" } });
     await cluster.require(GRANTS);
     const { page } = await stage.open(cluster.url);
     const breaks = page.locator("#chaos-card");
