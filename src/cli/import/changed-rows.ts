@@ -4,15 +4,12 @@
  *
  * Rows are compared within a *slot*: one subject, time and label. A new row is a change if the slot has an imported row with the
  * same sign that the file lacks, unless refunds cancel all that the file lacks there.
- *
- * A stored row is usually in the period of its time. A change of plan can end a period in the past, however, and the rows since
- * that end then stay in the ended period.
  */
 
 import { DAY_MS, PAGE_MAX } from "../../base/index.ts";
-import { type RaftallyClient, type RecordedEvent, Refused } from "../../client/index.ts";
-import { LONGEST_PERIOD_MS, type PeriodUnit, takesAnchor } from "../../state-machine/index.ts";
+import type { RaftallyClient, RecordedEvent } from "../../client/index.ts";
 import { Concurrency } from "./concurrency.ts";
+import { type FileRange, PeriodCounters } from "./period-counters.ts";
 import { derivePrefix, type ImportedEvent, isDerivedId } from "./usage-events.ts";
 import { findOpenPeriods, type OpenPeriod } from "./usage-periods.ts";
 
@@ -32,16 +29,9 @@ interface ChangedRow {
   readonly stored: bigint;
 }
 
-export interface UsageFile {
-  readonly policy: string;
-  readonly per: PeriodUnit;
-  /** The time of each subject's earliest row. */
-  readonly earliest: ReadonlyMap<string, number>;
-  /** The period of that row, if it takes new events. */
+export interface UsageFile extends FileRange {
+  /** The period of each subject's earliest row, if it takes new events. */
   readonly earliestPeriods: ReadonlyMap<string, OpenPeriod>;
-  /** The earliest and the latest time of all rows. */
-  readonly first: number;
-  readonly last: number;
   readonly hasTypes: boolean;
 }
 
@@ -55,15 +45,13 @@ const contains = (period: OpenPeriod | undefined, at: number): boolean =>
 export class ChangedRows {
   readonly #client: RaftallyClient;
   readonly #file: UsageFile;
+  readonly #counters: PeriodCounters;
   readonly #concurrency = new Concurrency();
   /** The period that was last found for each subject. */
   readonly #periods: Map<string, OpenPeriod>;
   readonly #readKeys = new Set<string>();
-  /** For each subject, the latest time of a row that can be in an ended period. */
-  readonly #spillsUntil = new Map<string, number>();
-  readonly #listedSubjects = new Set<string>();
-  /** A period that has ended this long before a row's time can have the row. Only a period with an anchor can end in the past. */
-  readonly #spillMs: number;
+  /** For each subject, the latest time of a row that can be in an ended period (see period-counters.ts). */
+  readonly #doubtfulUntil = new Map<string, number>();
   #runningReads = 0;
   /** The imported rows and the refunds that the cluster has, and the file has not shown yet, by subject and ID. */
   readonly #missing = new Map<string, StoredRow & { readonly slot: string }>();
@@ -73,16 +61,16 @@ export class ChangedRows {
   constructor(client: RaftallyClient, file: UsageFile) {
     this.#client = client;
     this.#file = file;
+    this.#counters = new PeriodCounters(client, file);
     this.#periods = new Map(file.earliestPeriods);
-    this.#spillMs = takesAnchor(file.per) ? LONGEST_PERIOD_MS[file.per] : 0;
   }
 
   /** Returns one row for each changed total. @param batches - the file's rows, with their derived IDs. */
   async find(batches: AsyncIterable<readonly ImportedEvent[]>): Promise<ChangedRow[]> {
-    if (await this.#hasNoUsage()) return [];
+    if (await this.#counters.isEmpty()) return [];
     for await (const batch of batches) {
       await this.#readPeriods(batch);
-      if (this.#spillMs > 0) await this.#readEndedPeriods(batch);
+      if (this.#counters.mayHaveEnded) await this.#readEndedPeriods(batch);
       for (const row of batch) {
         const slot = toSlot(row.subject, row.at, row.label);
         if (this.#missing.delete(toRowName(row.subject, row.event)) || !this.#slots.has(slot)) continue;
@@ -115,23 +103,6 @@ export class ChangedRows {
     return !this.#file.hasTypes || event.startsWith(derivePrefix({ ...row, by }));
   }
 
-  /** Saves the first import of a policy a read for each subject. A token for only some subjects cannot tell. */
-  async #hasNoUsage(): Promise<boolean> {
-    const { policy, first, last } = this.#file;
-    try {
-      const page = await this.#client.usage.page({
-        policy,
-        since: new Date(Math.max(0, first - this.#spillMs)),
-        at: new Date(last),
-        limit: 1,
-      });
-      return page.usage.length === 0 && page.leftOut === 0 && page.cursor === undefined;
-    } catch (error) {
-      if (error instanceof Refused && error.code === "NOT_ALLOWED") return false;
-      throw error;
-    }
-  }
-
   /** Reads the periods of these rows, unless they have been read. Each round asks for one row of each likely period. */
   async #readPeriods(batch: readonly ImportedEvent[]): Promise<void> {
     let unknown = batch.filter((row) => this.#findPeriod(row) === undefined);
@@ -147,21 +118,16 @@ export class ChangedRows {
     }
   }
 
-  /** Lists a subject's periods only if it has a new row that can be in an ended one, because each list takes a request of its own. */
+  /** Reads all periods of each subject that has a new row which can be in an ended period. */
   async #readEndedPeriods(batch: readonly ImportedEvent[]): Promise<void> {
-    const { policy, earliest, last } = this.#file;
-    const doubtful = batch.filter(
-      ({ subject, event, at }) =>
-        at <= (this.#spillsUntil.get(subject) ?? 0) && !this.#missing.has(toRowName(subject, event)),
-    );
-    const subjects = new Set(doubtful.map(({ subject }) => subject)).difference(this.#listedSubjects);
-    await this.#concurrency.map([...subjects], async (subject) => {
-      this.#listedSubjects.add(subject);
-      const since = new Date(Math.max(0, (earliest.get(subject) ?? 0) - this.#spillMs));
-      // An expired period has no rows to compare, so its warning is ignored.
-      const query = { policy, subject, since, at: new Date(last), onWarning: (): void => undefined };
-      for await (const { key } of this.#client.usage.list(query)) await this.#readCounter(subject, key);
+    const known = batch.flatMap(({ subject, event, at }) => {
+      const period = this.#periods.get(subject);
+      const isDoubtful =
+        at <= (this.#doubtfulUntil.get(subject) ?? 0) && !this.#missing.has(toRowName(subject, event));
+      return isDoubtful && period !== undefined ? { subject, key: period.key } : [];
     });
+    const counters = await this.#counters.listOnce(known);
+    await this.#concurrency.map(counters, ({ subject, key }) => this.#readCounter(subject, key));
   }
 
   #findPeriod({ subject, at }: ImportedEvent): OpenPeriod | undefined {
@@ -212,8 +178,8 @@ export class ChangedRows {
     } while (cursor !== undefined);
     this.#runningReads--;
     // An ended period has only the rows that were recorded before its successor's first event.
-    const spillsUntil =
+    const doubtfulUntil =
       oldest === undefined ? Number.POSITIVE_INFINITY : new Date(oldest.recordedAt).getTime() + DAY_MS;
-    this.#spillsUntil.set(subject, Math.max(spillsUntil, this.#spillsUntil.get(subject) ?? 0));
+    this.#doubtfulUntil.set(subject, Math.max(doubtfulUntil, this.#doubtfulUntil.get(subject) ?? 0));
   }
 }
