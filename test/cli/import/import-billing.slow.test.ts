@@ -397,8 +397,12 @@ describe("raftally import --usage", () => {
 
     it("finds a changed total in each of two months that fit into the length of the first month", async () => {
       const months = (february: number, march: number): string =>
-        `${PLAIN}ada,2030-01-05,1\nada,2030-02-05,${february}\nada,2030-03-02,${march}`;
-      await usage(months(10, 100));
+        `${PLAIN}ada,2031-01-05,1\nada,2031-02-05,${february}\nada,2031-03-02,${march}`;
+      // Rows that are imported together could all be in an ended period, so that the import would list the subject's periods.
+      for (const row of ["2031-01-05,1", "2031-02-05,10", "2031-03-02,100"]) {
+        cluster.service.time = Date.parse(row.slice(0, 10));
+        await usage(`${PLAIN}ada,${row}`);
+      }
       for (const changed of [months(20, 100), months(10, 200)])
         expect((await usage(changed)).exitCode).toBe(1);
       expect(Object.values(await counters())).toEqual([1, 10, 100]);
