@@ -328,6 +328,19 @@ it("a rebill lists an upgraded subject within its new plan only if the typo may 
   ]);
 });
 
+it.for([50, 5_000])(
+  "a rebill does not list a new customer with a grant, whose usage fits its plan, after a typo of %i in that plan",
+  async (typo) => {
+    const api = await RebillBench.start();
+    await api.setPlan("pro", 500);
+    await api.assign("pro");
+    await api.grant("welcome", 50);
+    await api.record("e", 200);
+    for (const max of [typo, 500]) await api.setPlan("pro", max);
+    expect(await api.rebill()).toEqual([]);
+  },
+);
+
 it("a rebill needs the customers permission for all that it can change", async () => {
   const api = await RebillBench.start();
   await api.record("first", 1);
