@@ -6,6 +6,7 @@
  * same sign that the file lacks, unless refunds cancel all that the file lacks there.
  */
 
+import { isIPv6 } from "node:net";
 import { DAY_MS, PAGE_MAX } from "../../base/index.ts";
 import type { RaftallyClient, RecordedEvent } from "../../client/index.ts";
 import { Concurrency } from "./concurrency.ts";
@@ -89,7 +90,7 @@ export class ChangedRows {
       const [sample] = rows;
       const imported = missing.filter(
         (one) =>
-          sample !== undefined && one.by !== 0n && isDerivedId(one.event) && this.#hasSameType(sample, one),
+          sample !== undefined && one.by !== 0n && isDerivedId(one.event) && this.#hasSameOrigin(sample, one),
       );
       const signs = new Set(imported.map(isRefund));
       const row = rows.find((one) => signs.has(isRefund(one)));
@@ -98,9 +99,10 @@ export class ChangedRows {
     });
   }
 
-  /** The cluster does not store the type of a row, but the derived ID depends on it. */
-  #hasSameType(row: ImportedEvent, { event, by }: StoredRow): boolean {
-    return !this.#file.hasTypes || event.startsWith(derivePrefix({ ...row, by }));
+  /** The cluster stores neither the type of a row nor its address within an IPv6 network, but the derived ID depends on both. */
+  #hasSameOrigin(row: ImportedEvent, { event, by }: StoredRow): boolean {
+    const mayShareSlot = this.#file.hasTypes || isIPv6(row.subject);
+    return !mayShareSlot || event.startsWith(derivePrefix({ ...row, by }));
   }
 
   /** Reads the periods of these rows, unless they have been read. Each round asks for one row of each likely period. */

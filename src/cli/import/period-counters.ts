@@ -27,14 +27,14 @@ export interface SubjectCounter {
 }
 
 /** The subject as a key has it: escaped, hashed, or replaced by its network. */
-const toOwner = (key: string): string | undefined => key.split(":", 2)[1];
+const toStoredSubject = (key: string): string | undefined => key.split(":", 2)[1];
 
 export class PeriodCounters {
   readonly #client: RaftallyClient;
   readonly #file: FileRange;
   readonly #concurrency = new Concurrency();
   readonly #listedSubjects = new Set<string>();
-  /** The keys of the whole policy, by owner. Resolves to undefined if they cannot be listed. */
+  /** The keys of the whole policy, by stored subject. Resolves to undefined if they cannot be listed. */
   #policyKeys: Promise<ReadonlyMap<string | undefined, readonly string[]> | undefined> | undefined;
 
   constructor(client: RaftallyClient, file: FileRange) {
@@ -47,7 +47,7 @@ export class PeriodCounters {
     return takesAnchor(this.#file.per);
   }
 
-  /** Saves the first import of a policy a read for each subject. A token for only some subjects cannot tell. */
+  /** Saves the first import of a policy a read for each subject. Returns false if the token may not read all subjects. */
   async isEmpty(): Promise<boolean> {
     const page = await this.#readPolicyPage(1);
     return page?.usage.length === 0 && page.leftOut === 0 && page.cursor === undefined;
@@ -65,7 +65,9 @@ export class PeriodCounters {
       this.#policyKeys ??= this.#listPolicy();
     const policyKeys = await this.#policyKeys;
     const lists = await this.#concurrency.map(wanted, async ({ subject, key: own }) => {
-      const keys = policyKeys ? (policyKeys.get(toOwner(own)) ?? []) : await this.#listSubject(subject);
+      const keys = policyKeys
+        ? (policyKeys.get(toStoredSubject(own)) ?? [])
+        : await this.#listSubject(subject);
       return keys.map((key) => ({ subject, key }));
     });
     return lists.flat();
@@ -80,7 +82,7 @@ export class PeriodCounters {
       if (page === undefined) break;
       keys.push(...page.usage.map(({ key }) => key));
       cursor = page.cursor;
-      if (cursor === undefined) return Map.groupBy(keys, toOwner);
+      if (cursor === undefined) return Map.groupBy(keys, toStoredSubject);
     }
     return undefined;
   }
@@ -102,7 +104,7 @@ export class PeriodCounters {
     }
   }
 
-  /** An ended period had the time of each of its rows, so its new end is less than one period before them. */
+  /** An ended period once contained the timestamps of its rows, so its new end is less than one period before them. */
   #select(first: number): { readonly policy: string; readonly since: Date; readonly at: Date } {
     const { policy, per, last } = this.#file;
     const since = this.mayHaveEnded ? Math.max(0, first - LONGEST_PERIOD_MS[per]) : first;

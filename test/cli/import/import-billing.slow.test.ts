@@ -384,6 +384,14 @@ describe("raftally import --usage", () => {
       expect([(await usage(typed(40), "--where type=output")).exitCode, await billed()]).toEqual([1, 130]);
     });
 
+    it("compares only rows of the same address in a policy that counts IPv6 networks", async () => {
+      await client.policies.put("edge", { max: 10, per: "month", subjects: "ip" });
+      const exitCodes = [];
+      for (const row of ["2001:db8::1,2030-01-05,7", "2001:db8::2,2030-01-05,8", "2001:db8::2,2030-01-05,9"])
+        exitCodes.push((await run(PLAIN + row, "--usage edge")).exitCode);
+      expect([exitCodes, Object.values(await counters())]).toEqual([[0, 0, 1], [15]]);
+    });
+
     it("names --where if another selection of the same file has recorded the value", async () => {
       const regions = "tenant,date,units,region\nada,2030-01-05,100,eu\nada,2030-01-05,30,us";
       await usage(regions, "--where region=eu");
