@@ -35,6 +35,7 @@ describe.each(Object.entries(PERIODS))("a period that %s, and that a late webhoo
     const asOf = at("20T10:00");
     await api.ok("PATCH", "/v1/subjects/acme", { plan: "pro", anchor: asOf, asOf, newPeriod: true });
     return {
+      api,
       read: async () => (await api.usage("&since=2029-01-01T00:00:00Z"))[0],
       /** Raises the plan this many minutes after the period's closing. */
       async raise(minutes: number) {
@@ -58,9 +59,12 @@ describe.each(Object.entries(PERIODS))("a period that %s, and that a late webhoo
     expect(await read()).toMatchObject({ closed: true, used, included, overage });
   });
 
-  it("still has its spilled usage covered after closing by the rules of cluster version 11", async () => {
-    const { read, raise } = await start(11);
+  it("still has its spilled usage covered after closing by the rules of cluster version 11, until the upgrade", async () => {
+    const { api, read, raise } = await start(11);
+    const { included, overage } = (await read()) ?? {};
     await raise(1);
     expect(await read()).toMatchObject({ closed: true, included: period.includedInVersion11 });
+    api.service.logVersion = 12;
+    expect(await read()).toMatchObject({ included, overage });
   });
 });
