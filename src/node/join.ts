@@ -4,7 +4,7 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { BILLING_RECORD_VERSION } from "../base/index.ts";
+import { SECRET_STRANGERS_VERSION } from "../base/index.ts";
 import { type Configuration, type Member, memberOf, type NodeId } from "../raft/index.ts";
 import type { DataDirectory, JoiningDirectory } from "../store/index.ts";
 import {
@@ -56,7 +56,7 @@ export async function joinCluster(parts: JoinParts): Promise<DataDirectory> {
     if (outcome.kind === "member") {
       const directory = await parts.directory.joined(outcome.clusterId, outcome.members);
       // The node may replay entries of older versions first. A restart at that point must not count as an upgrade.
-      if (outcome.isUpgraded) await directory.recordClusterVersion(BILLING_RECORD_VERSION);
+      if (outcome.isUpgraded) await directory.recordClusterVersion(SECRET_STRANGERS_VERSION);
       return directory;
     }
     if (outcome.kind === "refused") throw refusal(parts.self, outcome);

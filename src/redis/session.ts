@@ -126,12 +126,7 @@ export class Session {
         return { name, plan: this.#refuseUnauthenticated(name) };
       const problem = this.channels.checkCommand(name, this.#protocol);
       if (problem !== undefined) throw new CommandError(problem);
-      const input = {
-        args: request.slice(1),
-        protocol: this.#protocol,
-        database: this.database,
-        batchMax: this.runner.batchChangesMax,
-      };
+      const input = { args: request.slice(1), protocol: this.#protocol, database: this.database };
       if (this.#queued === undefined || NEVER_QUEUED.has(name)) {
         const plan = command.plan(input, this);
         if (name === "exec") return { name, plan, faults: this.#faults };

@@ -9,7 +9,7 @@ async function runRounds(items: number, roundMs: (round: number) => number): Pro
   onTestFinished(() => now.mockRestore());
   const running: (() => void)[] = [];
   const work = () => new Promise<void>((resolve) => running.push(resolve));
-  const done = new Pace(256).forEach(Array(items).keys(), work);
+  const done = new Pace().forEach(Array(items).keys(), work);
   const sizes: number[] = [];
   while (running.length > 0) {
     nowMs += roundMs(sizes.length);

@@ -118,34 +118,26 @@ describe("raftally erase", () => {
     });
   });
 
-  it.each([
-    [11, 8],
-    [12, 40],
-  ])(
-    "at cluster version %i erases %i of 40 subjects at a time, and previews them in their order",
-    async (version, peak) => {
-      const names = Array.from({ length: 40 }, (_, n) => `s${n}`);
-      for (const name of names) await record(name);
-      cluster.service.setVersion(version);
-      const sizes: number[] = [];
-      let running = 0;
-      cluster.intercept = async (line, send) => {
-        if (line.includes("/s0?")) await setImmediate();
-        if (!isErasure(line)) return send();
-        sizes.push(++running);
-        await setImmediate();
-        return send().finally(() => running--);
-      };
-      const { exitCode, error } = await run(`erase ${names.join(" ")} --force --yes`);
-      expect([exitCode, Math.max(...sizes), error.match(/(?<=^")s\d+/gm)]).toEqual([0, peak, names]);
-      expect(await listKeys()).toHaveLength(2);
-    },
-  );
+  it("erases 40 subjects at a time, and previews them in their order", async () => {
+    const names = Array.from({ length: 40 }, (_, n) => `s${n}`);
+    for (const name of names) await record(name);
+    const sizes: number[] = [];
+    let running = 0;
+    cluster.intercept = async (line, send) => {
+      if (line.includes("/s0?")) await setImmediate();
+      if (!isErasure(line)) return send();
+      sizes.push(++running);
+      await setImmediate();
+      return send().finally(() => running--);
+    };
+    const { exitCode, error } = await run(`erase ${names.join(" ")} --force --yes`);
+    expect([exitCode, Math.max(...sizes), error.match(/(?<=^")s\d+/gm)]).toEqual([0, 40, names]);
+    expect(await listKeys()).toHaveLength(2);
+  });
 
   it("starts no other subjects after a failure, and finishes the running ones", async () => {
-    const names = Array.from({ length: 20 }, (_, n) => `s${n}`);
+    const names = Array.from({ length: 270 }, (_, n) => `s${n}`);
     for (const name of names) await record(name);
-    cluster.service.setVersion(11);
     cluster.intercept = async (line, send) => {
       if (isErasure(line) && /\/s[35]\?/.test(line)) return refusal("NO_LEADER", { "retry-after": "3600" });
       await setImmediate();
@@ -158,7 +150,7 @@ describe("raftally erase", () => {
     });
     const left = (await listKeys()).map((key) => key.split(":")[1]);
     expect(left).toEqual(
-      ["acme", "globex", "s3", "s5", ...names.slice(8)].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1)),
+      ["acme", "globex", "s3", "s5", ...names.slice(256)].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1)),
     );
     cluster.intercept = undefined;
     expect((await run(line)).exitCode).toBe(0);

@@ -55,7 +55,7 @@ it("the feed of quota alerts lists low-balance alerts, with or without include",
   await client.policies.update("tokens", { notifyAt: null, notifyBelow: 5n, maxOverage: 3 });
   await exceed("a");
   expect((await client.notices.page()).notices).toMatchObject([{ kind: "low" }]);
-  expect((await client.notices.follow({ include: "low" }).next()).value).toMatchObject({
+  expect((await client.notices.follow().next()).value).toMatchObject({
     kind: "low",
     remaining: 0n,
   });

@@ -1,7 +1,6 @@
 /** Reservations that a job queue passes on, retries and cancels. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { BILLING_RECORD_VERSION } from "../../src/base/index.ts";
 import type { RaftallyClient, Ticket } from "../../src/client/index.ts";
 import { failure } from "./kit.ts";
 import { type MemoryCluster, memoryCluster } from "./memory-cluster.ts";
@@ -214,7 +213,7 @@ describe("a job that is retried under its ID", () => {
 
   it("counts once in a fixed window before cluster version 12", async () => {
     cluster = memoryCluster();
-    cluster.service.setVersion(BILLING_RECORD_VERSION - 1);
+    cluster.service.setVersion(11);
     client = cluster.client;
     for (const name of ["tokens", "window"] as const) await client.policies.put(name, POLICIES[name]);
     for (let attempt = 0; attempt < 3; attempt++)

@@ -194,7 +194,7 @@ export function listPaths(search: string): readonly string[] {
     `/v1/subjects?search=${search}`,
     "/v1/subjects?plan=pro",
     "/v1/limit/activity",
-    "/v1/notices?include=low",
+    "/v1/notices",
     "/v1/policies/sliding/subjects",
     "/v1/usage?policy=tokens",
     "/v1/usage?policy=closing&since=2030-01-01T00:00:00Z",

@@ -65,19 +65,6 @@ it.for([
   expect(await send("EXISTS b")).toBe(":0\r\n");
 });
 
-it("an MSET of 2,500 keys succeeds before the cluster has version 12, in batches that older nodes decode", async () => {
-  const { api, send } = await start();
-  api.service.setVersion(11);
-  expect(await send(`MSET ${Array.from({ length: 2_500 }, (_, at) => `k${at} 1`).join(" ")}`)).toBe(
-    "+OK\r\n",
-  );
-  const revisions = [];
-  for (const key of ["k999", "k1000", "k2499"])
-    revisions.push((await api.get(`/v1/counters/${key}`))["revision"]);
-  expect(new Set(revisions).size).toBe(3);
-  expect(await api.get("/v1/sum?prefix=k")).toMatchObject({ sum: 2_500 });
-});
-
 it.for([
   "INCRBY stock 10",
   "INCRBYFLOAT stock 10",

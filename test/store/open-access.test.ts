@@ -1,7 +1,7 @@
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
-import { BILLING_RECORD_VERSION, STRANGERS_VERSION } from "../../src/base/index.ts";
+import { SECRET_STRANGERS_VERSION, STRANGERS_VERSION } from "../../src/base/index.ts";
 import { restoreBackup, wasOpenBefore } from "../../src/store/index.ts";
 import { importLatestRelease } from "../support/latest-release.ts";
 import { RELEASE_0_2, RELEASE_2_0, RELEASES } from "../support/released.ts";
@@ -28,7 +28,7 @@ it.for(OPEN_RELEASES)(
   async ({ version, clusterVersion }) => {
     const directory = copyFixture(version);
     const before = contentsOf(directory);
-    expect(await wasOpenBefore(directory, BILLING_RECORD_VERSION)).toBe(true);
+    expect(await wasOpenBefore(directory, SECRET_STRANGERS_VERSION)).toBe(true);
     expect(await wasOpenBefore(directory, STRANGERS_VERSION)).toBe(clusterVersion < STRANGERS_VERSION);
     expect(contentsOf(directory)).toEqual(before);
   },
@@ -39,7 +39,7 @@ it("the latest release still opens its directory after the check", async (contex
   const files = ["src/store/index.ts", "src/store/directory/open.ts"];
   const release = await importLatestRelease<Store>(context, files);
   const directory = copyFixture(RELEASE_2_0.version);
-  await wasOpenBefore(directory, BILLING_RECORD_VERSION);
+  await wasOpenBefore(directory, SECRET_STRANGERS_VERSION);
   const identity = await release.loadIdentity(directory);
   if (identity === undefined) expect.fail("the directory has no identity");
   const store = await release.openStore({ directory, identity });
@@ -56,21 +56,21 @@ it.for([
     const directory = newDirectory();
     const { file } = await oldBackup(dirname(directory), 3, { settings: [name] });
     await restoreBackup({ ...SELF, file, directory, clusterId: "c2" });
-    expect(await wasOpenBefore(directory, BILLING_RECORD_VERSION)).toBe(wasOpen);
+    expect(await wasOpenBefore(directory, SECRET_STRANGERS_VERSION)).toBe(wasOpen);
   },
 );
 
 it("a directory that is missing, or that this release has founded or joined with, was not open", async () => {
   const directory = newDirectory();
-  expect(await wasOpenBefore(directory, BILLING_RECORD_VERSION)).toBe(false);
+  expect(await wasOpenBefore(directory, SECRET_STRANGERS_VERSION)).toBe(false);
   await oldNode(directory, 3);
-  expect(await wasOpenBefore(directory, BILLING_RECORD_VERSION)).toBe(false);
+  expect(await wasOpenBefore(directory, SECRET_STRANGERS_VERSION)).toBe(false);
   editIdentity(directory, { format: 1, joined: true });
-  expect(await wasOpenBefore(directory, BILLING_RECORD_VERSION)).toBe(false);
+  expect(await wasOpenBefore(directory, SECRET_STRANGERS_VERSION)).toBe(false);
 });
 
 it("a damaged state.db is left to the start of the node", async () => {
   const directory = copyFixture(RELEASE_2_0.version);
   writeFileSync(join(directory, "state.db"), "no database");
-  expect(await wasOpenBefore(directory, BILLING_RECORD_VERSION)).toBe(false);
+  expect(await wasOpenBefore(directory, SECRET_STRANGERS_VERSION)).toBe(false);
 });

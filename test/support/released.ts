@@ -27,7 +27,7 @@ const RELEASE_1_0: Release = { version: "1.0.0", commit: "a6e4d072", clusterVers
 export const RELEASE_1_0_1: Release = { version: "1.0.1", commit: "b2f1440d", clusterVersion: 9 };
 export const RELEASE_1_1: Release = { version: "1.1.0", commit: "11529a61", clusterVersion: 10 };
 export const RELEASE_2_0: Release = { version: "2.0.0", commit: "3ebdf1ff", clusterVersion: 11 };
-const RELEASE_3_0: Release = { version: "3.0.0", commit: "2ff9a2a4", clusterVersion: 12 };
+export const RELEASE_3_0: Release = { version: "3.0.0", commit: "2ff9a2a4", clusterVersion: 12 };
 export const RELEASES: readonly Release[] = [
   RELEASE_0_1,
   RELEASE_0_2,

@@ -1,7 +1,7 @@
 /** `raftally erase`: shows the data of each subject, asks for confirmation, and erases the subjects. */
 
-import { BILLING_RECORD_VERSION, countOf } from "../../base/index.ts";
-import { type Erasure, type RaftallyClient, Refused, type Subjects } from "../../client/index.ts";
+import { countOf } from "../../base/index.ts";
+import { type Erasure, Refused, type Subjects } from "../../client/index.ts";
 import { confirmDeletion } from "../confirm.ts";
 import type { ERASE_OPTIONS } from "../lazy-options.ts";
 import {
@@ -13,7 +13,7 @@ import {
   type Terminal,
 } from "../shared/index.ts";
 import { explainInterruption } from "./interruption.ts";
-import { CONCURRENT_SUBJECTS, Pace } from "./pace.ts";
+import { Pace } from "./pace.ts";
 
 /** A node stops counting a subject's counters and grants at this number. */
 const COUNTED_MAX = 200;
@@ -24,9 +24,8 @@ export function eraseSubjects(parsed: ParsedBy<typeof ERASE_OPTIONS>, terminal: 
   const { force, invoicedTo, dryRun, yes, json } = parsed.values;
   const names = new Set(parsed.positionals);
   return explainingErrors(parsed, terminal, `erase ${countOf(names.size, "subject")}`, async () => {
-    const client = createScanClient(parsed);
-    const { subjects } = client;
-    const pace = await createPace(client, names.size);
+    const { subjects } = createScanClient(parsed);
+    const pace = new Pace();
     const erasable = new Map<string, Erasure>();
     await previewAll(subjects, [...names], { pace, invoicedTo }, (subject, found) => {
       const isActive = !force && found.discarded.length > 0;
@@ -47,15 +46,6 @@ export function eraseSubjects(parsed: ParsedBy<typeof ERASE_OPTIONS>, terminal: 
     if (!json) terminal.error(dryRun ? `(dry run: ${total} would be erased)` : `(${total} erased)`);
     return erased === names.size ? EXIT.done : EXIT.failed;
   });
-}
-
-/** A node of 2.0.0 queues only 32 scans of all its callers. */
-async function createPace(client: RaftallyClient, subjects: number): Promise<Pace> {
-  const { min, max } = CONCURRENT_SUBJECTS;
-  if (subjects <= min) return new Pace(min);
-  // A proxy may refuse this path alone. Any other problem also stops the first preview.
-  const status = await client.status().catch(() => undefined);
-  return new Pace((status?.clusterVersion ?? 0) >= BILLING_RECORD_VERSION ? max : min);
 }
 
 /** Calls `onPreview` in the order of `names`. */

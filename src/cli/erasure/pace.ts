@@ -5,7 +5,7 @@
 
 import { OutcomeUnknown, Unavailable } from "../../client/index.ts";
 
-export const CONCURRENT_SUBJECTS = { min: 8, max: 256 } as const;
+const CONCURRENT_SUBJECTS = { min: 8, max: 256 } as const;
 /** The change with each finished subject. A round of quick subjects triples the number, and a slow round halves it. */
 const GROWTH = { quick: 2, slow: -0.5 };
 /** A slower subject has met a limit, such as the node's CPU or the token's rate. With more subjects, requests would time out. */
@@ -18,12 +18,8 @@ function isRateLimited(error: unknown): boolean {
 }
 
 export class Pace {
-  #max: number;
+  #max: number = CONCURRENT_SUBJECTS.max;
   #limit: number = CONCURRENT_SUBJECTS.min;
-
-  constructor(max: number) {
-    this.#max = max;
-  }
 
   /**
    * Starts `work` for the items in their order. After a failure, it starts no others, waits for the running ones, and throws.

@@ -9,8 +9,8 @@ import { type Diff, formatTarget } from "./policy-changes.ts";
 /** A real edit waits this long for the figures of all its changes. */
 const WAIT_MS = 10_000;
 
-/** The policy is new or has no periods, or the node is older than this command. */
-const WITHOUT_OVERAGE = ["POLICY_NOT_FOUND", "POLICY_CONFLICT", "ROUTE_NOT_FOUND"];
+/** The policy is new or has no periods. */
+const WITHOUT_OVERAGE = ["POLICY_NOT_FOUND", "POLICY_CONFLICT"];
 
 export interface MaxChange extends Pick<Diff, "plan" | "policy" | "subject"> {
   readonly before: { readonly max?: bigint | number | undefined } | undefined;

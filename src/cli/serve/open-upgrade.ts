@@ -4,7 +4,7 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { BILLING_RECORD_VERSION, STRANGERS_VERSION } from "../../base/index.ts";
+import { SECRET_STRANGERS_VERSION, STRANGERS_VERSION } from "../../base/index.ts";
 import { accessOf } from "../../node/access/index.ts";
 import { hasReachedVersion, loadIdentity, wasOpenBefore } from "../../node/index.ts";
 import type { NodeService } from "../../node/service/index.ts";
@@ -35,7 +35,7 @@ export async function checkStoredAccess(
   { hasSecret, beyondLoopback }: { readonly hasSecret: boolean; readonly beyondLoopback: boolean },
 ): Promise<void> {
   if (hasSecret) {
-    if (await wasOpenBefore(data, BILLING_RECORD_VERSION)) throw new StartRefusal(LOCKS_OUT_EVERYBODY);
+    if (await wasOpenBefore(data, SECRET_STRANGERS_VERSION)) throw new StartRefusal(LOCKS_OUT_EVERYBODY);
   } else if (beyondLoopback && (await wasOpenBefore(data, STRANGERS_VERSION)))
     throw new StartRefusal(LOCKS_OUT_OTHER_MACHINES);
 }
@@ -51,12 +51,12 @@ export async function checkCurrentAccess(
   signal: AbortSignal,
 ): Promise<void> {
   const identity = await loadIdentity(data);
-  if (identity === undefined || hasReachedVersion(identity, BILLING_RECORD_VERSION)) return;
+  if (identity === undefined || hasReachedVersion(identity, SECRET_STRANGERS_VERSION)) return;
   while (!signal.aborted) {
     const result = await service.read({ kind: "settings" }, "linearizable");
     if (result.kind !== "failed" && result.answer.kind === "settings") {
       const isOpen = accessOf(result.answer.settings).anyone === undefined;
-      if (isOpen && service.cluster.view.clusterVersion < BILLING_RECORD_VERSION)
+      if (isOpen && service.cluster.view.clusterVersion < SECRET_STRANGERS_VERSION)
         throw new StartRefusal(LOCKS_OUT_EVERYBODY);
       return;
     }

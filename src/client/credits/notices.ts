@@ -24,8 +24,8 @@ export class Notices {
   /** @throws {Refused} | {Unavailable}, or the signal's reason. */
   async page(options: NoticesOptions = {}): Promise<NoticePage> {
     OPTIONS.notices.check(options);
-    const { limit, cursor, include } = options;
-    const query = formatQuery({ limit: formatCount("limit", limit), cursor, include });
+    const { limit, cursor } = options;
+    const query = formatQuery({ limit: formatCount("limit", limit), cursor });
     return this.#requests.read(
       { method: "GET", path: `/v1/notices${query}`, headers: {} },
       options,

@@ -47,6 +47,6 @@ export type FoundSubjects = wire.FoundSubjects;
 export type SubjectRefusals = wire.SubjectRefusals;
 
 export interface SubjectOptions extends CallOptions {
-  /** With `false`, the result's `limits` is empty, which is faster. Nodes before 3.0.0 refuse that with INVALID_QUERY. */
+  /** With `false`, the result's `limits` is empty, which is faster. */
   readonly limits?: boolean;
 }

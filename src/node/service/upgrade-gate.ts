@@ -24,7 +24,7 @@ export function withUpgradeGate(cluster: ClusterWatch, write: NodeService["write
     required: number,
     access: AccessVersion,
   ): Promise<WriteResult> => {
-    const refusal = await checkClusterVersion(cluster, required, LEADER_WAIT_MS);
+    const refusal = await checkClusterVersion(cluster, required);
     if (refusal !== undefined) return refusal;
     version = Math.max(version, required);
     return write(command, access);
@@ -37,17 +37,10 @@ export function withUpgradeGate(cluster: ClusterWatch, write: NodeService["write
   };
 }
 
-/**
- * Returns undefined if the cluster has the `required` version, and otherwise a redirect or refusal.
- * @param electionMs - how long to wait for a leader; 0 for callers that do their own waiting.
- */
-export async function checkClusterVersion(
-  cluster: ClusterWatch,
-  required: number,
-  electionMs: number,
-): Promise<NotApplied | undefined> {
+/** Returns undefined if the cluster has the `required` version, and otherwise a redirect or refusal. */
+async function checkClusterVersion(cluster: ClusterWatch, required: number): Promise<NotApplied | undefined> {
   let { view } = cluster;
-  if (isLeaderless(view)) view = await cluster.until((next) => !isLeaderless(next), electionMs);
+  if (isLeaderless(view)) view = await cluster.until((next) => !isLeaderless(next), LEADER_WAIT_MS);
   if (isUpgrading(view, required))
     view = await cluster.until((next) => !isUpgrading(next, required), UPGRADE_MS);
   if (required <= view.clusterVersion) return undefined;

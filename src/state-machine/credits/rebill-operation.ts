@@ -5,7 +5,6 @@
  *     result  [[max, used, held, granted, overage, granted after, overage after, voided, beyondMaxOverage, largerMax?, reason?, amount?]? ...]
  */
 
-import { BILLING_RECORD_VERSION } from "../../base/index.ts";
 import { refused, type Transaction } from "../apply/transaction.ts";
 import { LimitHistory } from "../billing/limit-history.ts";
 import {
@@ -44,7 +43,6 @@ const TAG = 45;
 
 export const REBILL: Definition<Rebill> = {
   tags: [TAG],
-  version: () => BILLING_RECORD_VERSION,
   bytes: periodListBytes,
   textProblem: periodListProblem,
   ...tupleCodec<Rebill>(

@@ -36,7 +36,7 @@ async function start(api: UsageBench, policy = {}) {
     check: (cost: number, others = {}) => api.limit({ policy: "tokens", subject: "acme", cost, ...others }),
     grant: (amount: number) => api.put("tokens/subjects/acme/grants/order", { amount }),
     notices: async () =>
-      ((await api.get("/v1/notices?include=low"))["notices"] as Fields[]).map(
+      ((await api.get("/v1/notices"))["notices"] as Fields[]).map(
         ({ kind, percent, limit }) => `${percent ?? kind} of ${limit}`,
       ),
     webhook: (plan: string, anchor: string, asOf: string, trialEnd?: string) =>

@@ -54,7 +54,7 @@ describe.each(ROUTES)("a quota reservation that is turned into usage through %s"
     const api = await CreditBench.start({ max: 50, notifyAt: [60], notifyBelow: 25 });
     await api.reserve("e", 50);
     await settle(api, "e");
-    expect((await api.get("/v1/notices?include=low"))["notices"]).toMatchObject([
+    expect((await api.get("/v1/notices"))["notices"]).toMatchObject([
       { kind: "threshold", used },
       { kind: "low", remaining: 50 - used },
     ]);

@@ -92,12 +92,11 @@ it.each([
   },
 );
 
-it("GET /v1/notices lists low-credit alerts, with or without include=low", async () => {
+it("GET /v1/notices lists low-credit alerts", async () => {
   const api = await CreditBench.start({ notifyAt: [50], notifyBelow: 30 });
   await notify(api, "ab");
   const { notices } = await read(api);
   expect(notices.map(({ kind }) => kind)).toEqual(["threshold", "low", "threshold", "low"]);
-  expect(await api.get("/v1/notices?include=low")).toMatchObject({ notices });
 });
 
 it.for([

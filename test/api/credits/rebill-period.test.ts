@@ -302,15 +302,13 @@ it("a forced rebill bills what a voided grant has paid, even below the draw of a
   expect(await api.ok("POST", `${ACME}/rebill?force=true`)).toMatchObject({ changed: false });
 });
 
-it("a rebill needs periods, usage, a valid cursor and cluster version 12", async () => {
+it("a rebill needs periods, usage and a valid cursor", async () => {
   const api = await RebillBench.start();
   await api.put("api", { max: 5, window: "1m" });
   expect(await api.refusal("POST", "/v1/policies/api/rebill")).toBe("POLICY_CONFLICT");
   expect(await api.refusal("POST", "/v1/policies/none/rebill")).toBe("POLICY_NOT_FOUND");
   expect(await api.refusal("POST", `${ACME}/rebill`)).toBe("COUNTER_NOT_FOUND");
   expect(await api.refusal("POST", `${REBILL}?cursor=abc`)).toBe("INVALID_QUERY");
-  api.service.setVersion(11);
-  expect(await api.refusal("POST", `${REBILL}?dryRun=true`)).toBe("UPGRADE_PENDING");
 });
 
 it("a rebill lists an upgraded subject within its new plan only if the typo may have saved its credit", async () => {

@@ -1,11 +1,6 @@
 import { expect, it, onTestFinished } from "vitest";
 import { OLDEST_PEER_VERSION } from "../../../src/base/index.ts";
-import {
-  ClusterWatch,
-  checkClusterVersion,
-  nodeId,
-  withUpgradeGate,
-} from "../../../src/node/service/index.ts";
+import { ClusterWatch, nodeId, withUpgradeGate } from "../../../src/node/service/index.ts";
 import type { Command } from "../../../src/state-machine/index.ts";
 import { definitionOf } from "../../../src/state-machine/operations/all.ts";
 import { MemoryService } from "../../api/kits/memory-service.ts";
@@ -23,20 +18,19 @@ const FOLLOWER = {
 };
 
 it.each([
-  ["redirects to a leader that supports it", NEXT, { kind: "redirect" }],
-  ["redirects to a leader whose version is unknown", undefined, { kind: "redirect" }],
-  ["refuses it if the leader is too old to understand it", OLDEST_PEER_VERSION, { code: "UPGRADE_PENDING" }],
-])(
-  "given a request that needs a newer cluster version than the current one, a follower %s",
-  async (_, leaderVersion, expected) => {
-    const cluster = new ClusterWatch(() => ({ ...FOLLOWER, leaderVersion }));
-    expect(await checkClusterVersion(cluster, NEXT, 0)).toMatchObject(expected);
-  },
-);
-
-it.each([
   ["is submitted once the cluster has that version", { clusterVersion: NEXT }, "submitted"],
   ["is refused by the leader before that", { isLeader: true }, "UPGRADE_PENDING"],
+  ["is redirected by a follower to a leader that supports it", { leaderVersion: NEXT }, "redirect"],
+  [
+    "is redirected by a follower to a leader whose version is unknown",
+    { leaderVersion: undefined },
+    "redirect",
+  ],
+  [
+    "is refused by a follower whose leader is too old",
+    { leaderVersion: OLDEST_PEER_VERSION },
+    "UPGRADE_PENDING",
+  ],
   ["is refused by a node that knows no leader", { leader: undefined, state: "joining" }, "NO_LEADER"],
 ] as const)("a command that needs the next cluster version %s", async (_, view, expected) => {
   const increment = command(add("a"));
@@ -51,6 +45,7 @@ it.each([
     return Promise.resolve({ kind: "redirect", leader: FOLLOWER.leader.id, url: FOLLOWER.leader.url });
   });
   const result = await write(increment);
-  expect(result.kind === "failed" ? result.code : "submitted").toBe(expected);
+  const refusal = result.kind === "failed" ? result.code : result.kind;
+  expect(written.length > 0 ? "submitted" : refusal).toBe(expected);
   expect(written).toEqual(expected === "submitted" ? [increment] : []);
 });

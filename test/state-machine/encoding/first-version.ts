@@ -4,7 +4,13 @@ import { join } from "node:path";
 import type { TestContext } from "vitest";
 import { commandVersion } from "../../../src/state-machine/index.ts";
 import { requires } from "../../support/capability.ts";
-import { checkOutRelease, RELEASE_1_1, RELEASE_2_0, type Release } from "../../support/released.ts";
+import {
+  checkOutRelease,
+  RELEASE_1_1,
+  RELEASE_2_0,
+  RELEASE_3_0,
+  type Release,
+} from "../../support/released.ts";
 
 async function loadGate({ commit }: Release): Promise<typeof commandVersion> {
   return (await import(join(checkOutRelease(commit), "src/state-machine/index.ts"))).commandVersion;
@@ -15,8 +21,10 @@ export async function loadFirstVersion(context: TestContext): Promise<typeof com
   requires(context, "history");
   const gate1 = await loadGate(RELEASE_1_1);
   const gate2 = await loadGate(RELEASE_2_0);
+  const gate3 = await loadGate(RELEASE_3_0);
   return (command) => {
-    if (commandVersion(command) > RELEASE_2_0.clusterVersion) return commandVersion(command);
+    if (commandVersion(command) > RELEASE_3_0.clusterVersion) return commandVersion(command);
+    if (gate3(command) > RELEASE_2_0.clusterVersion) return gate3(command);
     return gate2(command) > RELEASE_1_1.clusterVersion ? gate2(command) : gate1(command);
   };
 }
