@@ -1,6 +1,6 @@
 /** Checks plain quotas with increments that have a maximum, so that `limit()` works against servers without `/v1/limit`. */
 
-import { durationMs } from "../../base/index.ts";
+import { durationMs, LIMITS_MAX } from "../../base/index.ts";
 import type { Increment } from "../counters/increment.ts";
 import { type Int64, int64 } from "../encoding/checks.ts";
 import { RaftallyError, Refused } from "../errors.ts";
@@ -52,20 +52,30 @@ export async function limitByIncrement(
 }
 
 /**
- * An increment keeps its counter's expiry, so a caller would wait for the old window after a deploy has shortened it. If a
- * refusal shows such a wait, a limit check caps the expiry. Its `max` of 0 keeps it from counting.
+ * A refused increment sets no TTL, so a quota that was used up before it had a window would refuse forever. A refused limit
+ * check does start such a window. This sends one, with a `max` of 0 for the quota that has refused, so that it counts nothing.
  */
-export async function capWindow(
+export async function startMissingWindow(
   result: LimitResult,
   quotas: readonly KeyedQuota[],
-  check: (quota: KeyedQuota) => Promise<LimitResult>,
+  check: (quotas: readonly KeyedQuota[]) => Promise<LimitResult>,
 ): Promise<LimitResult> {
-  const { retryAfterMs, windowMs = Infinity, position } = result;
-  if (retryAfterMs <= windowMs || retryAfterMs === Infinity) return result;
+  const { allowed, windowMs, resetAt, used, held, position } = result;
+  if (allowed || windowMs === undefined || resetAt !== undefined || (used === 0n && !held)) return result;
   const { key, window } = quotas[position] as Required<KeyedQuota>;
+  // The other quotas can lack their TTLs too, or have a longer wait. A check cannot carry a `once` ID.
+  const others = quotas.filter(({ once }, at) => at !== position && once === undefined);
+  const checked = [{ key, max: 0, window, algorithm: "fixed" } as const, ...others].slice(0, LIMITS_MAX);
   try {
-    const { resetAt, resetAfterMs = retryAfterMs } = await check({ key, max: 0, window, algorithm: "fixed" });
-    return { ...result, ...(resetAt && { resetAt }), retryAfterMs: resetAfterMs };
+    const [own, ...verdicts] = (await check(checked)).limits ?? [];
+    if (own?.resetAt === undefined) return result;
+    const neverFits = toCharges(quotas).some((charge) => charge.by > charge.max);
+    const retryAfterMs = neverFits ? Infinity : (own.resetAfterMs ?? Infinity);
+    let longest: LimitResult = { ...result, resetAt: own.resetAt, retryAfterMs };
+    for (const [at, { key: _key, resetAfterMs: _resetAfterMs, ...verdict }] of verdicts.entries())
+      if (verdict.retryAfterMs > longest.retryAfterMs)
+        longest = { ...verdict, position: quotas.indexOf(others[at] as KeyedQuota) };
+    return longest;
   } catch (error) {
     // The refusal stands, and the next one tries again.
     if (error instanceof RaftallyError) return result;

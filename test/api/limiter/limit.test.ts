@@ -176,8 +176,8 @@ describe("a caller who has used 500 when a request's rule changes from 2,000 in 
   const FRESH = { allowed: true, used: 1, resetAfterMs: 3_600_000 };
   beforeEach(async () => void (await api.limit({ ...HOURLY, max: 2_000, window: "1d", cost: 500 })));
 
-  it("waits for an hour, and not for the end of the day", async () => {
-    expect(await api.limit(HOURLY)).toMatchObject({ allowed: false, retryAfterMs: 3_600_000 });
+  it("waits for the end of the running fixed window", async () => {
+    expect(await api.limit(HOURLY)).toMatchObject({ allowed: false, retryAfterMs: 86_400_000 });
   });
 
   it("starts an hour's window if the rule has a new key", async () => {

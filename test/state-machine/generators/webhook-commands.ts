@@ -87,7 +87,7 @@ export class WebhookDrawer {
   }
 }
 
-/** A log of cluster version 11 that continues in version 12. */
+/** A log of cluster version 11 that continues in version 12, and for an odd seed in version 13. */
 export function webhookHistory(seed: number, entries: number): (Payload & { items: Item[] })[] {
   const prng = new Prng(seed + 3_000_000);
   const table = new MemoryTable();
@@ -101,7 +101,8 @@ export function webhookHistory(seed: number, entries: number): (Payload & { item
       const operation = resolveOperation(table, one.command.operation, time, () => table.subjectKeys());
       return { ...one, command: { ...one.command, operation } };
     });
-    const payload = { ...entry, format: at < upgradeAt ? 10 : 11, items } as const;
+    const upgraded = seed % 2 === 1 && at >= entries / 2 ? 12 : 11;
+    const payload = { ...entry, format: at < upgradeAt ? 10 : upgraded, items } as const;
     applyPayload(table, payload, WIDE);
     return payload;
   });

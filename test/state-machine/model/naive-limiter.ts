@@ -234,6 +234,8 @@ export class NaiveLimiter {
   hasSafeDefaults = false;
   /** Whether the rules of payload format 11 apply. */
   hasBillingRecord = false;
+  /** Whether the rules of payload format 12 apply. */
+  hasFewerGuesses = false;
   readonly #assignments = new NaiveAssignments({
     plans: this.plans,
     policies: this.policies,
@@ -1350,7 +1352,9 @@ export class NaiveLimiter {
     const isOwned = mayCap && [...periods].some((one) => one.key === key);
     const { max, windowMs, keepMs }: Partial<Rule> & Pick<Rule, "max"> = isOwned ? { max: rule.max } : rule;
     const found: Omit<Counter, "revision" | "ids"> = this.#counter(key) ?? { value: 0n };
-    const isShortened = mayCap && windowMs !== undefined && (found.expiry ?? 0) > now + windowMs;
+    const outlastsWindow = mayCap && windowMs !== undefined && (found.expiry ?? 0) > now + windowMs;
+    const isShortened = outlastsWindow && !this.hasFewerGuesses;
+    this.#note("windows that kept a longer TTL", outlastsWindow && !isShortened);
     const stored = isShortened ? { ...found, expiry: undefined } : found;
     const storedOffset = (hasPolicy ? this.#read(`offset ${key}`)?.amount : undefined) ?? 0n;
     const newExpiry =

@@ -119,8 +119,8 @@ export const RETRY_CASES = [
   "excesses that a window remembered",
 ] as const;
 
-/** The rule of payload format 11 for a request's fixed window. */
-export const WINDOW_CASES = ["windows shortened"] as const;
+/** The rules of payload formats 11 and 12 for a request's fixed window. */
+export const WINDOW_CASES = ["windows shortened", "windows that kept a longer TTL"] as const;
 
 /** The rules of payload format 11 for increments, checks and rebills. */
 export const SLIP_CASES = [

@@ -18,41 +18,52 @@ beforeEach(() => {
 });
 
 describe("after a window is shortened from a day to an hour", () => {
-  it("a refused caller waits an hour, which its retries do not prolong", async () => {
+  it("a refused caller waits for the end of the day, and then gets an hour's window", async () => {
     await api.limit({ ...DAILY, cost: 500 });
+    expect(await api.limit(HOURLY)).toMatchObject({ allowed: false, used: 500, retryAfterMs: DAY_MS });
+    await pass(DAY_MS - 1_000);
     // The front end decides the next check of a refused caller by a read.
-    expect(await api.limit({ ...DAILY, max: 500 })).toMatchObject({ allowed: false, retryAfterMs: DAY_MS });
-    expect(await api.limit(HOURLY)).toMatchObject({ allowed: false, used: 500, retryAfterMs: HOUR_MS });
-    await pass(HOUR_MS - 1_000);
     expect(await api.limit(HOURLY)).toMatchObject({ allowed: false, retryAfterMs: 1_000 });
     await pass(1_000);
-    expect(await api.limit(HOURLY)).toMatchObject({ allowed: true, used: 1 });
+    expect(await api.limit(HOURLY)).toMatchObject({ allowed: true, used: 1, resetAfterMs: HOUR_MS });
   });
 
-  it("an allowed caller keeps its usage for an hour", async () => {
-    await api.limit({ ...DAILY, cost: 50 });
-    expect(await api.limit(HOURLY)).toMatchObject({ allowed: true, used: 51, resetAfterMs: HOUR_MS });
-    await pass(HOUR_MS);
-    expect(await api.limit(HOURLY)).toMatchObject({ used: 1 });
-  });
-
-  it("a window that ends sooner keeps its end", async () => {
-    await api.limit({ ...DAILY, cost: 500 });
-    await pass(DAY_MS - 1_000);
-    expect(await api.limit(HOURLY)).toMatchObject({ retryAfterMs: 1_000 });
-  });
-
-  it("a dry run changes no expiry", async () => {
-    const { resetAt } = await api.limit({ ...DAILY, cost: 500 });
-    await api.limit({ ...HOURLY, dryRun: true });
+  it("an allowed call and a dry run keep the day's expiry", async () => {
+    const { resetAt } = await api.limit({ ...DAILY, cost: 50 });
+    expect(await api.limit({ ...HOURLY, dryRun: true })).toMatchObject({ resetAt });
+    expect(await api.limit(HOURLY)).toMatchObject({ allowed: true, used: 51, resetAt });
     expect(await readExpiry(DAILY.key)).toBe(resetAt);
   });
 
-  it("the caller waits for the day before cluster version 12", async () => {
-    api.service.logVersion = 11;
+  it.for([
+    [11, DAY_MS],
+    [12, HOUR_MS],
+    [13, DAY_MS],
+  ] as const)("a refused caller in cluster version %i waits %i ms", async ([version, retryAfterMs]) => {
+    api.service.logVersion = version;
     await api.limit({ ...DAILY, cost: 500 });
-    expect(await api.limit(HOURLY)).toMatchObject({ retryAfterMs: DAY_MS });
+    expect(await api.limit(HOURLY)).toMatchObject({ retryAfterMs });
+    expect(await readExpiry(DAILY.key)).toBe(new Date(api.service.time + retryAfterMs).toISOString());
   });
+});
+
+it("a lockout of a minute that is prolonged to an hour lasts for the hour", async () => {
+  const login = { key: "login:ada", max: 1, window: "1m" };
+  await api.limit(login);
+  await api.ok("PUT", "/v1/counters/login:ada/expiry", { expires: "1h" });
+  expect(await api.limit(login)).toMatchObject({ allowed: false, retryAfterMs: HOUR_MS });
+  await pass(HOUR_MS - 1_000);
+  expect(await api.limit(login)).toMatchObject({ allowed: false, retryAfterMs: 1_000 });
+});
+
+it("a limit of 3 a day still refuses after a limit of 100 a minute has used its key", async () => {
+  const allowed: unknown[] = [];
+  for (let call = 0; call < 4; call++) {
+    allowed.push((await api.limit({ ...DAILY, max: 3 }))["allowed"]);
+    await api.limit({ ...DAILY, max: 100, window: "1m" });
+    await pass(61_000);
+  }
+  expect(allowed).toEqual([true, true, false, false]);
 });
 
 it("a policy's window keeps a TTL that an operator has prolonged", async () => {
