@@ -1,5 +1,5 @@
 import { defined } from "../../base/index.ts";
-import { noJsonBody } from "../request/body.ts";
+import { noBody } from "../request/body.ts";
 import { IDEMPOTENT_BY_KEY } from "../request/parameters.ts";
 import { route } from "../route.ts";
 import { sessionText } from "../steps/response-bodies.ts";
@@ -21,7 +21,7 @@ export const openSession = route({
     "`SESSION_EXPIRED`, so a write is never applied twice. This request has no body.",
   help: "open a client session",
   headers: IDEMPOTENT_BY_KEY,
-  body: noJsonBody("opening a session"),
+  body: noBody("opening a session"),
   responses: {
     201: {
       description: "The session is open.",

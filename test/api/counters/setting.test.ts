@@ -144,9 +144,23 @@ describe("deleting a counter", () => {
     expect((await remove({ "If-Match": '"1"' })).status).toBe(200);
   });
 
+  it.each([
+    ["{}", "application/json"],
+    [" {\r\n}\n", "application/json; charset=utf-8"],
+    ["{}", "application/x-www-form-urlencoded"],
+  ])("accepts the empty object %j as %s", async (body, type) => {
+    await post(bench, INCREMENT);
+    expect((await send("DELETE", body, { "Content-Type": type })).status).toBe(200);
+    expect(bench.service.counter("hits")).toBeUndefined();
+  });
+
   it("is refused with a body or with If-None-Match", async () => {
     await post(bench, INCREMENT);
-    await expectRefusal(await send("DELETE", "{}"), "INVALID_BODY", message("deleting with a body"));
+    await expectRefusal(
+      await send("DELETE", '{"ifRevision":7}'),
+      "INVALID_BODY",
+      message("deleting with a body"),
+    );
     const none = await remove({ "If-None-Match": "*" });
     await expectRefusal(none, "INVALID_HEADER", message("deleting with If-None-Match"));
     expect(bench.service.counter("hits")?.value).toBe(1n);

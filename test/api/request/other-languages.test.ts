@@ -1,7 +1,7 @@
 /** Requests as the JSON and date libraries of other languages write them. */
 
 import { beforeEach, expect, it } from "vitest";
-import { expectRefusal, INCREMENT, message, post } from "../kits/kit.ts";
+import { expectRefusal, INCREMENT, makeBench, message, post } from "../kits/kit.ts";
 import { UsageBench } from "../kits/usage-kit.ts";
 
 let api: UsageBench;
@@ -136,3 +136,7 @@ it.each(["at", "anchor", "expires", "hold"])(
     expect([retry.status, retry.headers.get("idempotency-replayed")]).toEqual([200, "true"]);
   },
 );
+
+it("opens a session for a library that sends {} with every POST", async () => {
+  expect(await (await post(makeBench(), "/v1/sessions", { body: "{}" })).json()).toHaveProperty("session");
+});

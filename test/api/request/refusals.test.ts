@@ -452,7 +452,7 @@ describe("a write is refused with INVALID_HEADER", () => {
   it("if it is POST /v1/sessions with a Raftally-Session header, and with INVALID_BODY if that request has a body", async () => {
     const headers = { "Raftally-Session": "id=1, seq=1, first=1" };
     await refuses(() => post(bench, "/v1/sessions", { headers }), "INVALID_HEADER");
-    await refuses(() => post(bench, "/v1/sessions", { body: "{}" }), "INVALID_BODY");
+    await refuses(() => post(bench, "/v1/sessions", { body: '{"ttl":"1h"}' }), "INVALID_BODY");
   });
 });
 
