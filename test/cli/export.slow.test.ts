@@ -96,6 +96,15 @@ describe("raftally export", () => {
     expect(some).toMatchObject({ exitCode: 0, out: '{"key":"visitors","value":1}' });
   });
 
+  it("refuses a prefix that ends in * and matches nothing, and writes no file", async () => {
+    const target = join(directory.path, "star.csv");
+    expect(await raftally(["export", target, "--from-backup", file, "--prefix", "hi*"])).toMatchObject({
+      exitCode: 1,
+      error: expect.toBeMessage("export: prefix with a star", "hi*"),
+    });
+    expect(existsSync(target)).toBe(false);
+  });
+
   it("never overwrites a file, and leaves no partial file after a failure", async () => {
     const target = join(directory.path, "counts.tsv");
     expect(await raftally(["export", target, "--from-backup", file])).toMatchObject({ exitCode: 0, out: "" });

@@ -50,7 +50,7 @@ export const PREFIX = limitedText(KEY_BYTES_MAX)
     example: "items:",
     description:
       "Include only counters whose keys start with this prefix (up to 512 bytes of UTF-8). If the prefix " +
-      "contains a plus sign, write it as `%2B`.",
+      "contains a plus sign, write it as `%2B`. A prefix that ends in `*` is refused if no key starts with it.",
   });
 
 export interface Freshness {

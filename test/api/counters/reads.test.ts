@@ -249,3 +249,32 @@ describe("the status and health routes", () => {
     );
   });
 });
+
+describe.each(["counters?", "counters?order=value&", "sum?", "top?per=day&last=1&", "watch?"])(
+  "GET /v1/%s with a prefix that ends in *",
+  (start) => {
+    const path = `/v1/${start}prefix=stock:*`;
+
+    it("is refused if no key starts with it", async () => {
+      await write("stock:a");
+      await expectRefusal(await get(bench, path), "INVALID_QUERY", message("prefix with a star", "stock:*"));
+    });
+
+    it("succeeds if a key has a literal star", async () => {
+      await write("stock:*:a");
+      const response = await get(bench, path);
+      await response.body?.cancel();
+      expect(response.status).toBe(200);
+    });
+  },
+);
+
+it("a later page of a prefix that ends in * is empty once its counters have been deleted", async () => {
+  const keys = ["a*1", "a*2"];
+  for (const key of keys) await write(key);
+  const { next } = await bodyOf(await get(bench, "/v1/counters?prefix=a*&limit=1"));
+  for (const key of keys) await bench.api.request(`/v1/counters/${key}`, { method: "DELETE" });
+  expect(await bodyOf(await get(bench, `/v1/counters?prefix=a*&cursor=${next}`))).toMatchObject({
+    counters: [],
+  });
+});

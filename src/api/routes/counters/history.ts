@@ -5,6 +5,7 @@ import { KEY } from "../../request/parameters.ts";
 import { findRange, PERIODS_MAX, RANGE } from "../../request/period-range.ts";
 import { query, wholeNumber } from "../../request/query.ts";
 import { route } from "../../route.ts";
+import { refuseStarPrefix } from "../../steps/literal-prefix.ts";
 import { ageMsOf, FRESHNESS, PREFIX, READ_ERRORS, readAsCaller, readResponse } from "../../steps/read.ts";
 import { historyText, type PeriodRange, readFields, topText } from "../../steps/response-bodies.ts";
 import { jsonContent, POSITION } from "../content.ts";
@@ -133,6 +134,7 @@ const rankKeys = route({
   curl: { target: "/v1/top?prefix=items:&per=day&last=7" },
   async handle({ call, query: given }, { service }) {
     const { prefix = "", limit } = given;
+    await refuseStarPrefix(call, service, given);
     const range = await findRange(service, "", given);
     const periods = range.periods.map(({ name }) => name);
     const { neighbors } = range;

@@ -10,6 +10,7 @@ import { header, KEY } from "../../request/parameters.ts";
 import { periodParameters, periodQuery } from "../../request/period.ts";
 import { choice, limitedText, query, wholeNumber } from "../../request/query.ts";
 import { route } from "../../route.ts";
+import { refuseStarPrefix } from "../../steps/literal-prefix.ts";
 import {
   ageMsOf,
   FRESHNESS,
@@ -146,6 +147,7 @@ const listCounters = route({
       const detail = "cursor must be the `next` of a page that was listed with the same prefix and order";
       throw new ProblemError("INVALID_QUERY", detail);
     }
+    if (after === undefined) await refuseStarPrefix(call, service, given);
     // A listing by key without a glob uses the key index. Any other listing needs a scan.
     const plain = match === undefined && order === "key";
     const read = plain
@@ -214,6 +216,7 @@ const sumCounters = route({
   curl: { target: "/v1/sum?prefix=items:&depth=1" },
   async handle({ call, query: given }, { service }) {
     const { prefix = "", depth } = given;
+    await refuseStarPrefix(call, service, given);
     const read = await readAsCaller(call, service, { kind: "sum", prefix, depth, limit: GROUPS_MAX }, given);
     const { skippedNumber } = read.answer;
     if (skippedNumber !== undefined && given.skipNumbers !== "true") {

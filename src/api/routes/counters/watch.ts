@@ -10,6 +10,7 @@ import { header } from "../../request/parameters.ts";
 import { query, wholeNumber } from "../../request/query.ts";
 import { perNode, route } from "../../route.ts";
 import { confirmCaller, isUnconfirmed, requirePermissions } from "../../steps/access.ts";
+import { refuseStarPrefix } from "../../steps/literal-prefix.ts";
 import {
   type CallerRead,
   FRESHNESS,
@@ -109,6 +110,7 @@ export const watchCounters = route({
     ];
     requirePermissions(call, needs);
     const after = parseResumeRevision(lastEventId, given.after);
+    if (after === undefined) await refuseStarPrefix(call, service, given);
     const mayResume =
       after === undefined || given.consistency === "stale" || (await confirmResume(call, needs));
     const { heartbeatMs, bufferBytesMax, watchersMax } = hub.limits;
