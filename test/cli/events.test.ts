@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { runCommandLine } from "../../src/cli/index.ts";
+import { printExact } from "../../src/client/index.ts";
 import { type MemoryCluster, memoryCluster, syncClock } from "../client/memory-cluster.ts";
 import { type Ran, raftally } from "./terminal.ts";
 
@@ -149,7 +150,7 @@ it("top --per month reports how many counters it omits because their months star
 });
 
 describe("raftally usage", () => {
-  const HEAD = "subject,key,start,end,used,held,limit,closed,closesAt,shortened";
+  const HEAD = "subject,key,start,end,used,held,limit,closed,closesAt,shortened,aboveLimit";
 
   async function record(subjects: readonly string[]): Promise<void> {
     await run("policy set tokens --max 100 --per month --late-events 3d");
@@ -165,7 +166,8 @@ describe("raftally usage", () => {
     await record(["\t=1", "=1+1", 'a,"b"', "x\n=y"]);
     const { token } = await cluster.client.createToken("invoices", { read: ["tokens:"] });
     await cluster.client.setAccess({});
-    const rest = "2030-03-01T00:00:00.000Z,2030-04-01T00:00:00.000Z,-7,0,100,false,2030-04-04T00:00:00.000Z,";
+    const rest =
+      "2030-03-01T00:00:00.000Z,2030-04-01T00:00:00.000Z,-7,0,100,false,2030-04-04T00:00:00.000Z,,";
     const rows = [
       "'\t=1,tokens:%09=1:2030-03",
       "'=1+1,tokens:=1+1:2030-03",
@@ -194,16 +196,43 @@ describe("raftally usage", () => {
         .map((line) => line.split(",").slice(from, to).join());
     expect(await cells("--group-by label", 4, 6)).toEqual(["label,used", "'=1+1,137", ",-7"]);
     expect(await cells("--group-by day", 4, 6)).toEqual(["day,used", "2030-03-10,130"]);
-    expect(await cells("--overage", 10)).toEqual(["included,granted,overage", "100,0,30"]);
+    expect(await cells("--overage", 10)).toEqual(["included,granted,overage,aboveLimit", "100,0,30,"]);
     expect(await cells("--overage --group-by label", 4)).toEqual([
-      "label,used,closed,closesAt,shortened,included,granted,overage",
-      "'=1+1,137,false,2030-04-04T00:00:00.000Z,,,,",
-      ",-7,false,2030-04-04T00:00:00.000Z,,,,",
-      ",,false,2030-04-04T00:00:00.000Z,,100,0,30",
+      "label,used,closed,closesAt,shortened,included,granted,overage,aboveLimit,otherLabels",
+      "'=1+1,137,false,2030-04-04T00:00:00.000Z,,,,,,",
+      ",-7,false,2030-04-04T00:00:00.000Z,,,,,,",
+      ",,false,2030-04-04T00:00:00.000Z,,100,0,30,,",
     ]);
-    expect(JSON.parse(await out("usage tokens --subject acme --json"))).not.toHaveProperty("overage");
     expect(await out("events tokens:acme:2030-03")).toContain("=1+1");
     expect((await run("history tokens:acme --per day")).error).toContain("--group-by");
+  });
+
+  it("shows the overage that a mistyped max has written off, and has the API's fields in JSON", async () => {
+    await run("policy set tokens --max 100 --per month");
+    await cluster.client.plans.put("pro", { limits: { tokens: { maxOverage: 50 } } });
+    await cluster.client.subjects.update("acme", { plan: "pro" });
+    await cluster.client.usage.record({ policy: "tokens", subject: "acme", event: "e", by: 130 });
+    for (const max of [1_000, 100]) {
+      cluster.service.time += 60_000;
+      await cluster.client.policies.update("tokens", { max });
+    }
+    expect(await out("usage tokens")).toMatch(/,aboveLimit\nacme,.*,30$/);
+    const grouped = await out("usage tokens --group-by day --overage");
+    expect(grouped.split("\n").map((line) => line.split(",").at(-1))).toEqual(["aboveLimit", "", "30"]);
+    const [row] = (await cluster.client.usage.page({ policy: "tokens" })).usage;
+    expect(row).toMatchObject({ aboveLimit: 30n, plans: [{}, { plan: "pro" }] });
+    expect(await out("usage tokens --json")).toBe(printExact(row));
+  });
+
+  it("shows the usage under labels beyond the first 1,000 as otherLabels", async () => {
+    await run("policy set tokens --max 100 --per month");
+    const event = { policy: "tokens", subject: "acme" };
+    await cluster.client.usage.record(
+      Array.from({ length: 1_000 }, (_, at) => ({ ...event, event: `e${at}`, label: `l${at}` })),
+    );
+    await cluster.client.usage.record({ ...event, event: "last", label: "last", by: 7 });
+    expect(await out("usage tokens --group-by label")).toMatch(/,otherLabels\n.*,7$/s);
+    expect(await out("usage tokens --group-by label --json")).toContain('"used":7,"otherLabels":7}');
   });
 
   it("with --closed-from exports only the billing periods that have closed, and prints the time to resume from and how many counters it omitted", async () => {

@@ -48,7 +48,7 @@ describe("raftally limit", () => {
     expect((await run("limit tokens acme --cost 96")).exitCode).toBe(4);
     await json("limit tokens acme --cost 95");
     const [header, row] = (await run("usage tokens --overage --plans")).out.split(/\r?\n/);
-    expect(header).toMatch(/,included,granted,overage,plans,carried$/);
+    expect(header).toMatch(/,included,granted,overage,plans,carried,aboveLimit$/);
     expect(row).toMatch(`,90,0,5,pro from ${paid},10`);
     expect(await json("policy get tokens")).toMatchObject([{ maxOverage: 5, notifyBelow: 3 }]);
   });

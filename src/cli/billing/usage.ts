@@ -32,9 +32,9 @@ const STATE_COLUMNS = ["closed", "closesAt", "shortened"] as const;
 const OVERAGE_COLUMNS = ["included", "granted", "overage"] as const;
 
 /** A period, or one of its parts. */
-type Line = Partial<Omit<UsageRow, "parts" | "plans"> & Readonly<Record<"label" | "day" | "plans", string>>>;
+type Line = Partial<Omit<UsageRow, "parts"> & NonNullable<UsageRow["parts"]>[number]>;
 
-/** Scripts rely on the default columns, so each further column needs an option. */
+/** Scripts rely on the positions of columns, so a new column goes at the end. */
 function selectColumns({
   groupBy,
   overage,
@@ -47,20 +47,22 @@ function selectColumns({
     ...STATE_COLUMNS,
     ...(overage ? OVERAGE_COLUMNS : []),
     ...(plans ? (["plans", "carried"] as const) : []),
+    ...(overage || !groupBy ? (["aboveLimit"] as const) : []),
+    ...(groupBy === "label" ? (["otherLabels"] as const) : []),
   ];
 }
 
 /** Overage belongs to no label or day, so the period gets a line of its own, and each column adds up. */
 function toLines(usage: UsageRow, withOverage: boolean): Line[] {
-  const { parts, plans = [] } = usage;
-  const row = {
-    ...usage,
-    plans: plans.map(({ plan = "no plan", from }) => `${plan} from ${from}`).join("; "),
-  };
-  if (parts === undefined) return [row];
-  const { used, included, granted, overage, carried, ...period } = row;
-  const total = withOverage ? [{ ...period, included, granted, overage, ...(carried && { carried }) }] : [];
+  const { parts, used, held, included, granted, overage, carried, aboveLimit, ...period } = usage;
+  if (parts === undefined) return [usage];
+  const amounts = { held, included, granted, overage, ...omitUndefined({ carried, aboveLimit }) };
+  const total = withOverage ? [{ ...period, ...amounts }] : [];
   return [...parts.map((part) => ({ ...period, ...part })), ...total];
+}
+
+function toCells({ plans = [], ...line }: Line): Readonly<Record<string, string | bigint | boolean>> {
+  return { ...line, plans: plans.map(({ plan = "no plan", from }) => `${plan} from ${from}`).join("; ") };
 }
 
 interface Summary {
@@ -77,11 +79,6 @@ export async function writeUsage(
   const [policy = "", file = "-"] = parsed.positionals;
   const { period, at, closedFrom, closedTo, subject, groupBy, overage, json } = parsed.values;
   const columns = selectColumns(parsed.values);
-  const fields = (line: Line) => {
-    const record: Record<string, Line[keyof Line]> = {};
-    for (const name of columns) record[name] = line[name];
-    return record;
-  };
   const { format = json ? "jsonl" : "csv", isGzip } = parseExportTarget(file, "usage");
   return explainingErrors(parsed, terminal, `list the usage of the policy ${policy}`, async () => {
     if (file !== "-" && existsSync(file)) throw fileExistsError(file, "raftally usage");
@@ -97,7 +94,7 @@ export async function writeUsage(
       limit: PAGE_MAX,
     };
     const rows = await prefetchFirst(readRows(createClient(parsed.values), query, overage, summary));
-    const lines = formatRecords(rows, format, { columns, fields });
+    const lines = formatRecords(rows, format, { columns, cells: toCells, json: (line) => line });
     if (file === "-")
       for await (const batch of inBatches(lines))
         terminal.out(batch.map((line) => displayKey(terminal, line)).join("\n"));

@@ -24,8 +24,10 @@ type Rows<Row> = AsyncIterable<Row> | Iterable<Row>;
 
 interface RecordLayout<Row> {
   readonly columns: readonly string[];
-  /** An undefined field is an empty cell in a table, and is absent in JSON. */
-  readonly fields: (row: Row) => Readonly<Record<string, string | bigint | boolean | undefined>>;
+  /** The values of a table's line, by column. An undefined value is an empty cell. */
+  readonly cells: (row: Row) => Readonly<Record<string, string | bigint | boolean | undefined>>;
+  /** The row's object in JSON. The default is its cells. */
+  readonly json?: (row: Row) => object;
 }
 
 /** Yields the lines of an export, without line breaks. */
@@ -36,7 +38,7 @@ export function formatLines(
 ): AsyncGenerator<string, void, void> {
   return formatRecords(rows, format, {
     columns: withHeld ? [...TABLE_HEAD, "held"] : TABLE_HEAD,
-    fields: ({ key, value, expiresAt, held = 0n }) => ({
+    cells: ({ key, value, expiresAt, held = 0n }) => ({
       key,
       value,
       expires: formatExpiry(expiresAt),
@@ -49,7 +51,7 @@ export function formatLines(
 export async function* formatRecords<Row>(
   rows: Rows<Row>,
   format: Format,
-  { columns, fields }: RecordLayout<Row>,
+  { columns, cells, json = cells }: RecordLayout<Row>,
 ): AsyncGenerator<string, void, void> {
   if (format === "json") {
     // Each row is held back until the next one arrives, because every row but the last ends with a comma.
@@ -57,14 +59,14 @@ export async function* formatRecords<Row>(
     yield "[";
     for await (const row of rows) {
       if (before !== undefined) yield `${before},`;
-      before = printExact(fields(row));
+      before = printExact(json(row));
     }
     if (before !== undefined) yield before;
     yield "]";
     return;
   }
   if (format === "jsonl") {
-    for await (const row of rows) yield printExact(fields(row));
+    for await (const row of rows) yield printExact(json(row));
     return;
   }
   const separator = format === "csv" ? "," : "\t";
@@ -72,7 +74,7 @@ export async function* formatRecords<Row>(
     typeof field === "string" ? textCell(field, separator) : `${field ?? ""}`;
   yield columns.join(separator);
   for await (const row of rows) {
-    const record = fields(row);
+    const record = cells(row);
     yield columns.map((name) => cell(record[name])).join(separator);
   }
 }
