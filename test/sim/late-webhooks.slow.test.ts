@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { WEBHOOK_CASES, WINDOW_CASES } from "../state-machine/model/naive-plans.ts";
+import { ASSIGNMENT_CASES, WEBHOOK_CASES, WINDOW_CASES } from "../state-machine/model/naive-plans.ts";
 import { sized } from "../support/cases.ts";
 import { range } from "./batch.ts";
 import { calm } from "./tool/features.ts";
@@ -22,7 +22,7 @@ it("repeated sign-ups, expired grants and shortened windows match the reference 
     for (const name of world.modelCases) seen.add(name);
   }
   expect(
-    [...WEBHOOK_CASES, ...WINDOW_CASES].filter((name) => !seen.has(name)),
+    [...WEBHOOK_CASES, ...ASSIGNMENT_CASES, ...WINDOW_CASES].filter((name) => !seen.has(name)),
     "never happened",
   ).toEqual([]);
 });

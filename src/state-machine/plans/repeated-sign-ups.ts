@@ -4,6 +4,7 @@
  */
 
 import { DAY_MS } from "../../base/index.ts";
+import type { Behavior } from "../behavior.ts";
 import type { Assignment, AssignmentPatch, ScheduledChange } from "./types.ts";
 
 /**
@@ -44,22 +45,36 @@ function isRedelivered(stored: number, time: number): boolean {
   return stored < time && time < stored + REDELIVERY_MS;
 }
 
-/** A trial that ends "14 days from now" has a later end in each delivery too. */
+/** Without `keepsOnlyAnchor`, a trial that ends "14 days from now" keeps the end of its first delivery. */
 function repeatsNext(stored: ScheduledChange, next: ScheduledChange): boolean {
   return next.plan === stored.plan && isRedelivered(stored.from, next.from);
 }
 
-/** Returns the fields that replace those of a repeated sign-up, or undefined if the request is no repeat. */
-export function findRepeat({ patch, asOf, impliedPeriod }: SignUp, before: Assignment): SignUp | undefined {
+/** A customer who pays during a trial of the same plan differs from a repeat only in `next`. A patch with a plan replaces that field. */
+function replacesNext({ next }: AssignmentPatch, { next: stored }: Assignment): boolean {
+  return stored !== undefined && (!next || next.plan !== stored.plan);
+}
+
+/**
+ * Returns the fields that replace those of a repeated sign-up, or undefined if the request is no repeat.
+ * @param isSuperseded - a request with a later `asOf` has arrived, so this one leaves the stored `next` alone.
+ */
+export function findRepeat(
+  { patch, asOf, impliedPeriod }: SignUp,
+  before: Assignment,
+  isSuperseded: boolean,
+  { keepsOnlyAnchor }: Behavior,
+): SignUp | undefined {
   if (impliedPeriod === undefined || !patch.plan || patch.plan !== before.plan) return undefined;
   // An anchor that had begun at `asOf` is the provider's own. Such requests must give the same result in any order, even if a
   // customer cancels and returns on the next day.
   if (asOf !== undefined && impliedPeriod <= asOf) return undefined;
   const anchoredAt = parseAnchorTime(before.anchor ?? "");
   if (anchoredAt === undefined || !isRedelivered(anchoredAt, impliedPeriod)) return undefined;
-  const next = patch.next && before.next && repeatsNext(before.next, patch.next) ? before.next : patch.next;
+  if (keepsOnlyAnchor && !isSuperseded && replacesNext(patch, before)) return undefined;
+  const keepsNext = !keepsOnlyAnchor && patch.next && before.next && repeatsNext(before.next, patch.next);
   return {
-    patch: { ...patch, anchor: undefined, next },
+    patch: { ...patch, anchor: undefined, next: keepsNext ? before.next : patch.next },
     // The plan applies only from its anchor, or it would cover the overage of the period before.
     asOf: asOf === undefined ? undefined : Math.max(asOf, anchoredAt),
   };

@@ -41,7 +41,7 @@ export interface Assignment extends Calendar {
 }
 
 export interface StoredAssignment extends Assignment {
-  /** The time of the latest request, ms since 1970, from cluster version 7. */
+  /** The time of the latest request, ms since 1970, from cluster version 7. From version 13, it can precede the start of its plan. */
   readonly asOf?: number | undefined;
   /** The serial of that request, which identifies the calendar of its scheduled change. */
   readonly serial?: number | undefined;

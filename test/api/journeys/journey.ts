@@ -185,6 +185,8 @@ class Journey {
     await this.#reorderRequests();
     await this.#gainQuota();
     await this.#repeatSignUp();
+    await this.#payDuringTrial();
+    await this.#buyPassAgain();
   }
 
   async #putPlans(others: object): Promise<void> {
@@ -481,7 +483,7 @@ class Journey {
     await signUp();
     const { resetAt } = await this.#readPage("tokens", subject);
     for (let delivery = 1; delivery <= 3; delivery++) {
-      await this.#agenda.runUntil(Date.now() + this.#network.pick([5_000, HOUR_MS, DAY_MS - 1]));
+      await this.#wait([5_000, HOUR_MS, DAY_MS - 1]);
       await node.send("POST", "/v1/usage", { policy: "tokens", subject, event: `r${delivery}`, by: 100 });
       await signUp();
     }
@@ -492,6 +494,66 @@ class Journey {
       [resetAt, allowance("pro") - 300],
       "a repeated sign-up gives one allowance",
     );
+  }
+
+  /** The trial has the paid plan, and the handler is that of `#repeatSignUp`. Half of the handlers also send `asOf`. */
+  async #payDuringTrial(): Promise<void> {
+    const { node } = this;
+    const subject = "converter";
+    const isDated = this.#network.chance(0.5);
+    const deliver = (happenedAt: number, next: object | null) =>
+      node.send("PATCH", `/v1/subjects/${subject}`, {
+        plan: "pro",
+        anchor: format(Date.now()),
+        next,
+        ...(isDated && { asOf: format(happenedAt) }),
+      });
+    const use = (event: string, by: number) =>
+      node.send("POST", "/v1/usage", { ...SUBJECT, subject, event, by });
+    const triedAt = Date.now() - 1_000;
+    const startTrial = () => deliver(triedAt, { plan: null, from: format(Date.now() + 14 * DAY_MS) });
+    await startTrial();
+    await use("tried", allowance("pro"));
+    await this.#wait([5_000, HOUR_MS, 2 * DAY_MS]);
+    const paidAt = Date.now() - 1_000;
+    await deliver(paidAt, null);
+    await this.#wait([5_000, HOUR_MS]);
+    await use("paid", 300);
+    await deliver(paidAt, null);
+    if (isDated) await startTrial();
+    await this.#wait([20 * DAY_MS]);
+    const { plan, remaining } = await this.#readPage("tokens", subject);
+    assert.deepEqual(
+      [plan, remaining],
+      ["pro", allowance("pro") - 300],
+      "a paid trial gives one more allowance",
+    );
+  }
+
+  async #buyPassAgain(): Promise<void> {
+    const subject = "visitor";
+    const isNewPeriod = this.#network.chance(0.5);
+    const buy = (fields: object) =>
+      this.node.send("PATCH", `/v1/subjects/${subject}`, {
+        plan: "pro",
+        anchor: format(Date.now()),
+        next: { plan: null, from: format(Date.now() + 2 * DAY_MS) },
+        ...fields,
+      });
+    await buy({});
+    await this.node.send("POST", "/v1/usage", { ...SUBJECT, subject, event: "first pass", by: 300 });
+    await this.#wait([HOUR_MS, 47 * HOUR_MS]);
+    await buy(isNewPeriod ? { newPeriod: true } : {});
+    await this.#wait([2 * DAY_MS - 1]);
+    const { plan, used } = await this.#readPage("tokens", subject);
+    assert.deepEqual([plan, used], ["pro", isNewPeriod ? 0 : 300], "a second pass lasts its own two days");
+    await this.#wait([1]);
+    assert.equal((await this.#readPage("tokens", subject)).plan, null, "a second pass ends");
+  }
+
+  /** Waits for one of these times, drawn at random. */
+  async #wait(timesMs: readonly number[]): Promise<void> {
+    await this.#agenda.runUntil(Date.now() + this.#network.pick(timesMs));
   }
 
   async #gainQuota(): Promise<void> {

@@ -169,23 +169,120 @@ describe("a sign-up whose anchor is the time of its delivery", () => {
     });
   });
 
-  it("does not prolong a trial", async () => {
+  describe("with a trial in next", () => {
     const until = (from: string) => ({ plan: "small", next: { plan: "pro", from, anchor: from } });
-    await deliver("02-05T10:00", until(END));
-    await check(100);
-    expect(await deliver("02-06T10:00", until(at("03-08T10:00")))).toMatchObject({
-      ...KEPT,
-      next: { from: END },
+    const LATER_END = at("03-08T10:00");
+
+    it("keeps the anchor and the usage, and stores the later end", async () => {
+      await deliver("02-05T10:00", until(at("02-19T10:00")));
+      await check(100);
+      const repeat = await deliver("02-06T10:00", until(at("02-20T10:00")));
+      expect(repeat).toMatchObject({ ...KEPT, changed: true, next: { from: at("02-20T10:00") } });
+      await api.passTo(at("02-20T09:00"));
+      expect(await remaining()).toBe(0);
+      await api.passTo(at("02-20T10:00"));
+      expect(await remaining()).toBe(1_000);
     });
-    await api.passTo(END);
-    expect(await remaining()).toBe(1_000);
+
+    it("keeps the first end before cluster version 13", async () => {
+      api.service.logVersion = 12;
+      await deliver("02-05T10:00", until(END));
+      expect(await deliver("02-06T10:00", until(LATER_END))).toMatchObject({ ...KEPT, next: { from: END } });
+    });
   });
 
-  it("still schedules another change", async () => {
+  it("schedules a cancellation if no change is scheduled", async () => {
     const next = { plan: null, from: END };
-    await deliver("02-05T10:00", { next: { plan: "small", from: at("03-06T10:00") } });
+    await deliver("02-05T10:00");
     expect(await deliver("02-06T10:00", { next })).toMatchObject({ ...KEPT, next, changed: true });
   });
+
+  it("schedules a cancellation whose asOf precedes the delivery of the sign-up", async () => {
+    const next = { plan: null, from: END };
+    for (const time of ["02-05T10:00", "02-05T10:30"]) await deliver(time, { asOf: at("02-05T09:00") });
+    const cancelled = await deliver("02-05T11:00", { next, asOf: at("02-05T09:30") });
+    expect(cancelled).toMatchObject({ ...KEPT, next, changed: true });
+  });
+
+  it("does not undo a cancellation with a later asOf", async () => {
+    const signUp = { next: null, asOf: at("02-05T09:59") };
+    const next = { plan: null, from: END };
+    await deliver("02-05T10:00", signUp);
+    await check(400);
+    await api.passTo(at("02-05T12:00"));
+    await assign({ next, asOf: at("02-05T12:00") });
+    expect(await deliver("02-06T10:00", signUp)).toMatchObject({ anchor: START, next, changed: false });
+    expect(await remaining()).toBe(600);
+  });
+
+  describe("after a trial of the same plan is used up", () => {
+    const TRIAL = { next: { plan: null, from: at("02-19T10:00") } };
+    const PAID_AT = at("02-06T10:00");
+    async function useUpTrial(fields: object = {}): Promise<void> {
+      await deliver("02-05T10:00", { ...TRIAL, ...fields });
+      await check(1_000);
+    }
+
+    it.for([
+      ["removes next", { next: null }],
+      ["removes next by its asOf", { asOf: at("02-06T09:59") }],
+      ["changes the plan of next", { next: { plan: "small", from: END } }],
+    ] as const)("starts one paid month in two deliveries if it %s", async ([, fields]) => {
+      await useUpTrial();
+      expect(await deliver("02-06T10:00", fields)).not.toHaveProperty("warnings");
+      await api.passTo(at("02-06T10:30"));
+      await api.record("paid", 300);
+      expect(await deliver("02-06T11:00", fields)).toMatchObject({ ...KEPT, anchor: PAID_AT });
+      expect(await remaining()).toBe(700);
+      const rows = await api.usage(`&since=${at("01-01T00:00")}`);
+      expect(rows).toMatchObject([
+        { used: 1_000, overage: 0 },
+        { used: 300, overage: 0 },
+      ]);
+    });
+
+    it("is refused if it has neither next nor asOf", async () => {
+      await useUpTrial();
+      await api.passTo(PAID_AT);
+      expect(await api.refusal("PATCH", PATH, { plan: "pro", anchor: PAID_AT })).toBe("PLAN_CONFLICT");
+    });
+
+    it("stays paid if the trial's request arrives again with its earlier asOf", async () => {
+      const trial = { ...TRIAL, asOf: at("02-05T09:59") };
+      await useUpTrial(trial);
+      await deliver("02-06T10:00", { next: null, asOf: at("02-06T09:59") });
+      expect(await deliver("02-06T11:00", trial)).toEqual({
+        subject: "acme",
+        plan: "pro",
+        anchor: PAID_AT,
+        changed: false,
+        warnings: ["ANCHOR_KEPT", "OUTDATED_CHANGE"].map((code) => expect.objectContaining({ code })),
+      });
+    });
+
+    it("counts as a repeat before cluster version 13", async () => {
+      api.service.logVersion = 12;
+      await useUpTrial();
+      expect(await deliver("02-06T10:00", { next: null })).toMatchObject({ ...KEPT, changed: true });
+      expect(await remaining()).toBe(0);
+    });
+  });
+
+  it.for([
+    ["keeps its usage", {}, 600],
+    ["gets a new allowance with newPeriod", { newPeriod: true }, 1_000],
+  ] as const)(
+    "of a two-day pass, bought again at hour 47, lasts two more days and %s",
+    async ([, fields, left]) => {
+      await deliver("02-05T10:00", { next: { plan: null, from: at("02-07T10:00") } });
+      await check(400);
+      await deliver("02-07T09:00", { next: { plan: null, from: at("02-09T09:00") }, ...fields });
+      await api.passTo(at("02-09T08:59"));
+      expect(await remaining()).toBe(left);
+      await api.passTo(at("02-09T09:00"));
+      expect(await api.get(PATH)).not.toHaveProperty("plan");
+    },
+  );
 });
 
 describe("while a change is scheduled", () => {

@@ -50,17 +50,19 @@ export class WebhookDrawer {
     const prng = this.#prng;
     const plan = prng.pick(["free", "pro"]);
     const first = now - prng.pick([1_000, 1_000, HOUR_MS, 3 * DAY_MS - 1_000, 3 * DAY_MS]);
-    const isTrial = prng.chance(0.4);
-    const dating = prng.pick(["none", "none", "event", "anchor"] as const);
+    const nextPlan = prng.pick([null, null, "pro", "pro", "free"]);
+    const dating = prng.pick(["none", "none", "event", "events", "anchor"] as const);
     return [first, now].map((start) => {
       const from = start + TRIAL_MS;
-      const next = isTrial ? { plan: "pro", from, anchor: formatAnchor(from) } : null;
+      const later = prng.chance(0.7) ? nextPlan : prng.pick([null, "pro"]);
+      const next = later === null ? null : { plan: later, from, anchor: formatAnchor(from) };
+      const events = first - prng.pick([300, 700]);
       return {
         ...assign("x", { plan, anchor: formatAnchor(start), next }),
         anchors: [],
         impliedPeriod: start,
-        asOf: { none: undefined, event: first - 500, anchor: start }[dating],
-        ...(isTrial && { impliesNextPeriod: true }),
+        asOf: { none: undefined, event: first - 500, events, anchor: start }[dating],
+        ...(next && { impliesNextPeriod: true }),
       };
     });
   }

@@ -28,6 +28,7 @@ import { ERASURE_CASES } from "../model/naive-erasure.ts";
 import { BLOCK_CASES, LEGACY_CASES, LIMITER_CASES, RARE_BLOCK_CASES } from "../model/naive-limiter.ts";
 import { bareOutcomes, NaiveModel } from "../model/naive-model.ts";
 import {
+  ASSIGNMENT_CASES,
   JOB_CASES,
   PLAN_CASES,
   RARE_PLAN_CASES,
@@ -251,7 +252,9 @@ describe("the limiter", () => {
       if (seed !== inexactSeed)
         expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, webhookHistory);
     expect(
-      [...WEBHOOK_CASES, ...RARE_WEBHOOK_CASES, ...WINDOW_CASES].filter((name) => !reached.has(name)),
+      [...WEBHOOK_CASES, ...RARE_WEBHOOK_CASES, ...ASSIGNMENT_CASES, ...WINDOW_CASES].filter(
+        (name) => !reached.has(name),
+      ),
       "never happened",
     ).toEqual([]);
   });

@@ -53,7 +53,12 @@ export interface Stamp {
   readonly serial: number;
   /** Whether the rules of payload format 6 apply. */
   readonly isDated: boolean;
+  /** Whether the rules of payload format 12 apply. */
+  readonly hasFewerGuesses?: boolean;
 }
+
+/** A repeated sign-up also has the `asOf` that its caller has sent. */
+type Request = Assign & { readonly sentAsOf?: number | undefined; readonly isSuperseded?: boolean };
 
 interface Move {
   readonly subject: string;
@@ -209,7 +214,7 @@ export class NaiveAssignments {
 
   /** `isReplay` is true if the change repeats a `newPeriod`, and so takes no serial. */
   assign(
-    request: Assign,
+    request: Request,
     stamp: Stamp,
     hasSafeDefaults: boolean,
   ): (AssignmentResult & { readonly isReplay?: true }) | RefusalCode {
@@ -251,7 +256,8 @@ export class NaiveAssignments {
     if (!current.plan && !isCancelled && (patch.anchor || patch.zone)) return "PLAN_CONFLICT";
     const requests = plans.requests(subject, now);
     const until = Math.min(...requests.filter((time) => time > since));
-    const isOutdated = asOf !== undefined && since < (requests.at(-1) ?? 0);
+    const lastRequest = requests.at(-1) ?? 0;
+    const isOutdated = request.isSuperseded === true || (asOf !== undefined && since < lastRequest);
     const due = isOutdated || current === described ? undefined : described.next;
     const left = (patch.anchor || patch.zone) && current.plan ? undefined : before.plan;
     const reached = isOutdated
@@ -325,7 +331,7 @@ export class NaiveAssignments {
       policy.periods.prolong(`${name}:${subject}`, anchor, closedUpTo(policy, now), policy.settings.keepMs);
     }
     const from = patch.plan === undefined ? Math.max(since, (patch.next && due?.from) ?? NEVER) : since;
-    if (asOf !== undefined && from <= now) {
+    if (asOf !== undefined && from <= now && (!isOutdated || from < lastRequest)) {
       plans.enter(subject, described, { since: from, until, now, serial: stamp.serial });
       for (const policy of this.#world.policies.values())
         policy.history.closedBefore.set(stamp.serial, closedUpTo(policy, now));
@@ -348,12 +354,18 @@ export class NaiveAssignments {
         this.#policy(name).hadCalendars = true;
     const isEmpty = !(after.plan || after.next || after.zone || after.anchor || after.newPeriod);
     const isZoneOnly = [asOf, patch.plan, patch.next, patch.anchor].every((field) => field === undefined);
+    const sentAsOf =
+      stamp.hasFewerGuesses && patch.plan !== undefined ? (request.sentAsOf ?? asOf) : undefined;
     plans.subjects.set(
       subject,
       isEmpty
         ? {}
         : isDated
-          ? { ...after, asOf: isZoneOnly ? before.asOf : since, serial: stamp.serial }
+          ? {
+              ...after,
+              asOf: isZoneOnly ? before.asOf : Math.min(since, sentAsOf ?? NEVER),
+              serial: stamp.serial,
+            }
           : after,
     );
     storeFragments();
@@ -364,22 +376,32 @@ export class NaiveAssignments {
   }
 
   /** If the request repeats a sign-up, returns it without its anchor. */
-  findRepeat(request: Assign): Assign | undefined {
+  findRepeat(request: Assign, { since: now, hasFewerGuesses = false }: Stamp): Request | undefined {
     const { plans, note } = this.#world;
     const { patch, asOf, newPeriod, impliedPeriod: time = -1 } = request;
-    const { plan, anchor = "", next } = plans.subjects.get(request.subject) ?? {};
+    const { plan, anchor = "", next, asOf: latest = 0 } = plans.subjects.get(request.subject) ?? {};
     const isSoonAfter = (first: number, second: number): boolean =>
       second > first && second - first < 259_200_000;
     if (newPeriod !== undefined || !plan || patch.plan !== plan || !isSoonAfter(Date.parse(anchor), time))
       return undefined;
     note("dated anchors that moved soon", asOf !== undefined && asOf >= time);
     if (asOf !== undefined && asOf >= time) return undefined;
-    const keepsNext =
-      next && patch.next && next.plan === patch.next.plan && isSoonAfter(next.from, patch.next.from);
+    const isSuperseded = hasFewerGuesses && (asOf ?? now) < Math.min(now, latest) && latest <= now + 300_000;
+    const hasSameNextPlan = next && patch.next && next.plan === patch.next.plan;
+    if (hasFewerGuesses && next && !hasSameNextPlan && !isSuperseded) {
+      note("trials converted soon");
+      return undefined;
+    }
+    const delaysNext = Boolean(hasSameNextPlan && isSoonAfter(next.from, patch.next.from));
+    const keepsNext = delaysNext && !hasFewerGuesses;
     note("sign-ups repeated");
-    note("trials repeated", keepsNext === true);
+    note("trials repeated", keepsNext);
+    note("trials prolonged by a repeat", delaysNext && hasFewerGuesses && !isSuperseded);
+    note("repeats with an earlier asOf", isSuperseded);
     return {
       ...request,
+      sentAsOf: asOf,
+      isSuperseded,
       patch: { ...patch, anchor: undefined, ...(keepsNext && { next }) },
       asOf: asOf && Math.max(asOf, Date.parse(anchor)),
       anchors: undefined,

@@ -269,7 +269,8 @@ export class NaiveLimiter {
   }
 
   get #stamp(): Stamp {
-    return { since: this.#now, serial: this.#changes + 1, isDated: this.hasSubscriptions };
+    const { hasSubscriptions: isDated, hasFewerGuesses } = this;
+    return { since: this.#now, serial: this.#changes + 1, isDated, hasFewerGuesses };
   }
 
   removeExpired(time: number): void {
@@ -360,7 +361,7 @@ export class NaiveLimiter {
   }
 
   #assign(operation: Assign): Outcome {
-    const repeat = this.hasBillingRecord ? this.#assignments.findRepeat(operation) : undefined;
+    const repeat = this.hasBillingRecord ? this.#assignments.findRepeat(operation, this.#stamp) : undefined;
     const result = this.#assignments.assign(repeat ?? operation, this.#stamp, this.hasSafeDefaults);
     if (typeof result === "string") return refusal(result, 0);
     if (!result.isReplay) this.#changes++;

@@ -109,6 +109,13 @@ export const WEBHOOK_CASES = [
   "overage left by an expired grant",
 ] as const;
 
+/** The rules of payload format 12 for assignments. */
+export const ASSIGNMENT_CASES = [
+  "trials converted soon",
+  "trials prolonged by a repeat",
+  "repeats with an earlier asOf",
+] as const;
+
 export const RARE_WEBHOOK_CASES = ["overage from before a reset paid by an expired grant"] as const;
 
 /** The rules of payload format 11 for jobs that are retried. */
@@ -141,6 +148,7 @@ export type PlanCase = (
   | typeof SLIP_CASES
   | typeof WINDOW_CASES
   | typeof WEBHOOK_CASES
+  | typeof ASSIGNMENT_CASES
   | typeof RARE_WEBHOOK_CASES
   | typeof JOB_CASES
   | typeof RETRY_CASES
