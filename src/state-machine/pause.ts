@@ -3,9 +3,9 @@
 export interface Pause {
   /** The cluster lacks the writes since this cluster time, ms since 1970. */
   readonly time: number;
-  /** True if the state was replayed to the end of an archived log, so that only the last writes are lost. */
+  /** True if the state was replayed to the end of an archived log. That log may have ended long before its cluster. */
   readonly isLogEnd?: boolean | undefined;
-  /** After a restore to an earlier point: how many later erasures and revocations of tokens the archived log has. */
+  /** After a restore to an earlier point: how many later erasures it has undone. Only release 3.0.0 undid revocations of tokens. */
   readonly undone?: { readonly erasures: number; readonly revocations: number } | undefined;
 }
 

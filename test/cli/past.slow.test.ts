@@ -67,13 +67,13 @@ async function markTime(): Promise<string> {
 }
 
 it(
-  "restore repeats a later erasure and revocation, and with --until says that it undoes them",
+  "restore repeats a later erasure and revocation, and with --until undoes only the erasure",
   LONG,
   async () => {
     const { folder, connect, run, serve, restore, destroy } = await startScene();
     await connect().policies.put("tokens", { max: 9, per: "month" });
     await connect().usage.record({ policy: "tokens", subject: "acme gmbh", event: "e1", by: 4 });
-    await run("token create shop --may count");
+    const { token } = JSON.parse((await run("token create shop --may read --json")).out);
     const time = await markTime();
     await run("token revoke shop");
     await connect().subjects.erase("acme gmbh", { force: true });
@@ -93,13 +93,13 @@ it(
     );
     const stop = await serve("latest");
     expect(await readState()).toEqual([[], []]);
-    expect((await run("resume --yes")).error).toBeMessage("resume: after the log's end", /20\S+Z/);
+    expect((await run("resume --yes")).error).toBeMessage("resume: review", /20\S+Z/);
     await stop();
 
     const earlier = await restore("earlier", `${folder} --until ${time}`);
     expect(earlier.out.split("\n")[3]).toBeMessage("restore: undone", "acme gmbh", "shop");
     await serve("earlier");
-    expect(await readState()).toEqual([[4n], ["shop"]]);
+    expect(await readState()).toEqual([[4n], []]);
     expect((await run("resume")).error.split("\n").slice(0, 2).join("\n")).toBeMessage(
       "resume: undone",
       time,
@@ -107,9 +107,10 @@ it(
     const review = JSON.parse((await run("resume --yes --json")).out);
     expect(review).toMatchObject({
       restoredFrom: time,
-      undone: { erasures: 1, revocations: 1 },
-      tokens: ["shop"],
+      undone: { erasures: 1, revocations: 0 },
+      tokens: [],
     });
+    expect(JSON.parse((await run(`get last --token ${token} --json`)).out).code).toBe("TOKEN_REQUIRED");
   },
 );
 

@@ -18,24 +18,16 @@ import {
 } from "../shared/index.ts";
 import { findClosedPolicies } from "./closed-periods.ts";
 
-const SEQUENCES =
-  "Sequences: set each counter of order or invoice numbers above the highest number ever issued.";
-
-/** The writes that were lost are unknown, so the list is the same for every cluster. */
+/** The lost writes are unknown, and even an archived log can end days before its cluster, so every cluster gets the whole list. */
 const CHECKLIST: readonly string[] = [
-  SEQUENCES,
+  "Sequences: set each counter of order or invoice numbers above the highest number ever issued.",
+  "Writes: send those since then again, in the order of their times, with their original IDs and times.",
+  "Access: repeat any revocation of a token, or rotation of a webhook's secret, since then.",
   "Stock: correct the counters for what was sold or received since.",
   "Holds and slots: those that were open then are held again until they expire. raftally holds KEY lists them. " +
     "For a concurrency limit, KEY is POLICY:SUBJECT:slots, and raftally limit POLICY SUBJECT --event ID --release frees one slot.",
   "Billing: send the subscriptions, grants and usage since then again, in the order of their times, with their original IDs and times.",
   "Erasures: repeat those since then after the resume, because an erasure waits for undelivered invoices.",
-];
-
-/** A restore to the end of the archived log loses about a second, which can still repeat an order number. */
-const SHORT_CHECKLIST: readonly string[] = [
-  SEQUENCES,
-  "Writes: send those since then again, in the order of their times, with their original IDs and times.",
-  "Access: repeat any revocation of a token, or rotation of a webhook's secret, since then.",
 ];
 
 type Pause = NonNullable<StatusReport["paused"]>;
@@ -72,7 +64,7 @@ export function resume(parsed: ParsedBy<typeof RESUME_OPTIONS>, terminal: Termin
     await sleep(PROPAGATION_MS);
     terminal.out(
       json
-        ? printExact({ resumed: true, ...review, checklist: selectChecklist(review) })
+        ? printExact({ resumed: true, ...review, checklist: CHECKLIST })
         : "The cluster serves its clients and sends webhooks.",
     );
     return EXIT.done;
@@ -84,22 +76,19 @@ function explainFailure(error: unknown): never {
   throw commandFailure("The cluster may still be paused.", error.message, "the same command again");
 }
 
-function selectChecklist({ atLogEnd }: Pause): readonly string[] {
-  return atLogEnd ? SHORT_CHECKLIST : CHECKLIST;
+function undoneLines({ undone }: Pause): readonly string[] {
+  if (undone === undefined) return [];
+  const revocations = undone.revocations === 0 ? "" : ` and ${countOf(undone.revocations, "revocation")}`;
+  return [`The restore has undone ${countOf(undone.erasures, "erasure")}${revocations}.`];
 }
 
 function formatReview(review: Review): readonly string[] {
-  const { restoredFrom, atLogEnd, undone, tokens, webhooks, closedPolicies } = review;
-  const named = (names: readonly string[], title: string, advice: string): readonly string[] => {
-    if (names.length > 0) return wrap(`${title}: ${printable(names.join(", "))}. ${advice}`, 0);
-    return atLogEnd ? [] : [`${title}: none.`];
-  };
-  const access = [
+  const { restoredFrom, tokens, webhooks, closedPolicies } = review;
+  const named = (names: readonly string[], title: string, advice: string): readonly string[] =>
+    names.length === 0 ? [`${title}: none.`] : wrap(`${title}: ${printable(names.join(", "))}. ${advice}`, 0);
+  const findings = [
     ...named(tokens, "API tokens", "Revoke again those that you have revoked since."),
     ...named(webhooks, "Webhooks", "Rotate again the secrets that you have rotated since."),
-  ];
-  const findings = [
-    ...(atLogEnd ? [] : access),
     ...named(
       closedPolicies,
       "Policies with periods that have closed since",
@@ -109,17 +98,12 @@ function formatReview(review: Review): readonly string[] {
   ];
   return [
     `The cluster is paused, and lacks the writes since ${restoredFrom}.`,
-    ...(undone === undefined
-      ? []
-      : [
-          `The restore has undone ${countOf(undone.erasures, "erasure")} and ${countOf(undone.revocations, "revocation")}.`,
-        ]),
+    ...undoneLines(review),
     "",
-    ...(findings.length === 0 ? [] : [...findings, ""]),
+    ...findings,
+    "",
     "Checklist:",
-    ...selectChecklist(review).flatMap((item) =>
-      wrap(item, 4).map((line, at) => (at === 0 ? `  - ${line.trim()}` : line)),
-    ),
+    ...CHECKLIST.flatMap((item) => wrap(item, 4).map((line, at) => (at === 0 ? `  - ${line.trim()}` : line))),
     "",
   ];
 }

@@ -1,6 +1,6 @@
 /** Restores of a schedule's directory. Times are small numbers of ms. */
 
-import { readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { NEWEST_VERSION } from "../../../src/base/index.ts";
@@ -296,9 +296,11 @@ describe("the pause", () => {
   async function restore(file: string, until?: Until, withoutSettings: readonly string[] = []) {
     const directory = newDirectory();
     const options = { ...SELF, file, until, directory, clusterId: "c2", isPaused: true, withoutSettings };
-    const { undone } = await restoreBackup(options);
+    const { later } = await restoreBackup(options);
     const rows = withStateDatabase(join(directory, "state.db"), readSettings);
-    return { undone, pause: decodePause(rows.find(({ name }) => name === "paused")?.value ?? "") };
+    const tokens = rows.flatMap(({ name }) => /^token:(.*)/.exec(name)?.[1] ?? []);
+    const pause = decodePause(rows.find(({ name }) => name === "paused")?.value ?? "");
+    return { later, tokens, pause, directory };
   }
 
   it("has the time that the log covers, and says whether that is the log's end", async () => {
@@ -314,9 +316,9 @@ describe("the pause", () => {
     expect((await restore(node.folder)).pause).toEqual({ time: 500 });
   });
 
-  it("counts each later erasure once, even after a gap, and the revocations of tokens that are valid again", async () => {
+  it("counts each later erasure once, even after a gap, and no revocation, because the tokens stay revoked", async () => {
     const { node } = await startUpgraded();
-    for (const operation of [token("kept", "{}"), token("leaked", "{}"), erase("before")])
+    for (const operation of [token("leaked-2", "{}"), token("leaked", "{}"), erase("before")])
       await node.write(600, operation);
     for (const operation of [
       token("leaked"),
@@ -331,11 +333,38 @@ describe("the pause", () => {
     await node.leaveGap();
     await node.write(800, erase("globex"));
     await node.poll(800);
-    expect(await restore(node.folder, { time: 700 })).toEqual({
-      undone: { subjects: ["acme", "globex"], tokens: ["leaked"] },
-      pause: { time: 700, undone: { erasures: 2, revocations: 1 } },
+    expect(await restore(node.folder, { time: 700 })).toMatchObject({
+      later: { subjects: ["acme", "globex"], tokens: ["leaked"] },
+      tokens: ["leaked-2"],
+      pause: { time: 700, undone: { erasures: 2, revocations: 0 } },
     });
-    expect((await restore(node.folder, { time: 700 }, ["token:"])).undone?.tokens).toEqual([]);
+    expect((await restore(node.folder, { time: 700 }, ["token:"])).tokens).toEqual([]);
+  });
+
+  it("begins without the tokens that were revoked or replaced in a gap of the log, even if the newest backup is damaged", async () => {
+    const { node } = await startUpgraded();
+    for (const name of ["kept", "leaked", "rotated"]) await node.write(600, token(name, "old"));
+    await node.poll(700);
+    for (const operation of [token("leaked"), token("rotated"), token("rotated", "new")])
+      await node.write(750, operation);
+    await node.leaveGap();
+    await node.backUp();
+    await node.write(800);
+    const newest = await node.backUp();
+    writeFileSync(newest, readFileSync(newest).fill(0, statSync(newest).size - 8));
+    const { directory, ...restored } = await restore(node.folder, { time: 700 });
+    expect(restored).toMatchObject({ later: { tokens: ["leaked", "rotated"] }, tokens: ["kept"] });
+    expect(readdirSync(directory).filter((name) => name.includes(".new"))).toEqual([]);
+  });
+
+  it("keeps a token that a cluster which was restored to an earlier point never had", async () => {
+    const { node } = await startUpgraded();
+    await node.write(600, token("kept", "{}"));
+    await node.poll(700);
+    const tooEarly = await node.restore({ time: 550 });
+    for (const time of [800, 801, 802]) await tooEarly.write(time);
+    await tooEarly.backUp();
+    expect((await restore(node.folder, { time: 700 })).tokens).toEqual(["kept"]);
   });
 
   it("of a cluster that was not repaired yet keeps its earlier time and its full list", async () => {

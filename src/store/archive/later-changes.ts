@@ -1,5 +1,6 @@
-/** Finds the erasures and revocations that a restore to an earlier point undoes. */
+/** Finds the erasures and the revocations of tokens that follow a point in the past. */
 
+import { rmSync } from "node:fs";
 import type { Entry } from "../../raft/index.ts";
 import {
   decodePayload,
@@ -9,12 +10,16 @@ import {
   type Operation,
   TOKEN_SETTING,
 } from "../../state-machine/index.ts";
+import type { Disk } from "../disk.ts";
+import { BackupError } from "../errors.ts";
+import { extractBackup } from "../snapshots/backup-read.ts";
+import { openToRead, readSettings } from "../state/sqlite-schema.ts";
 import { readFrames } from "./listing.ts";
 import { decodeEntries } from "./log-format.ts";
-import { relate } from "./origin.ts";
+import { backupOrigin, relate } from "./origin.ts";
 import type { Archive, Point } from "./point.ts";
 
-export interface Undone {
+export interface LaterChanges {
   /** The erased subjects, escaped. */
   readonly subjects: readonly string[];
   /** The names of the revoked tokens. */
@@ -54,11 +59,11 @@ function readOperations(payload: Uint8Array): Operation[] {
 }
 
 /** @param onFile - called after each of the `total` log files. */
-export function findUndone(
+export function searchLaterLog(
   archive: Archive,
   point: Point,
   onFile: (done: number, total: number) => void,
-): Undone {
+): LaterChanges {
   const subjects = new Set<string>();
   const tokens = new Set<string>();
   for (const entry of readLaterEntries(archive, point, onFile)) {
@@ -75,4 +80,49 @@ export function findUndone(
     }
   }
   return { subjects: [...subjects], tokens: [...tokens] };
+}
+
+function readTokens(state: string): Map<string, string> {
+  const database = openToRead(state);
+  try {
+    const rows = readSettings(database).filter(({ name }) => name.startsWith(TOKEN_SETTING));
+    return new Map(rows.map(({ name, value }) => [name.slice(TOKEN_SETTING.length), value]));
+  } finally {
+    database.close();
+  }
+}
+
+/**
+ * No log file has a revocation from a gap, or from after the log's end, but a later backup of the cluster lacks the token.
+ * Unpacks the newest such backup beside `state`, the point's state.db.
+ * @returns the names of the revoked tokens.
+ */
+export async function searchLaterBackup(
+  { backups }: Archive,
+  { stretch }: Point,
+  state: string,
+  { disk, onDamaged }: { readonly disk: Disk; readonly onDamaged: (error: BackupError) => void },
+): Promise<string[]> {
+  const tokens = readTokens(state);
+  if (stretch === undefined || tokens.size === 0) return [];
+  const later = backups.filter(
+    ({ manifest }) =>
+      manifest.meta.index > stretch.end.index && relate(backupOrigin(manifest), stretch.start) === "same",
+  );
+  // The next restore removes a file of this name after a crash.
+  const scratch = `${state}.new`;
+  for (const { path } of later.toReversed()) {
+    try {
+      await extractBackup(path, scratch, disk);
+      const remaining = readTokens(scratch);
+      // A token never changes, so another value is a new token with the old name.
+      return [...tokens].flatMap(([name, value]) => (remaining.get(name) === value ? [] : name));
+    } catch (error) {
+      if (!(error instanceof BackupError) || error.code === "noRoom") throw error;
+      onDamaged(error);
+    } finally {
+      rmSync(scratch, { force: true });
+    }
+  }
+  return [];
 }
