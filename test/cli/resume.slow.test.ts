@@ -1,5 +1,6 @@
 /** The pause after a restore, as an operator meets it on a real node. */
 
+import { execFileSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
@@ -19,7 +20,7 @@ interface Scene {
   readonly path: (name: string) => string;
   readonly asOperator: (line: string, answer?: string) => Promise<Ran>;
   readonly anonymously: (line: string) => Promise<Ran>;
-  /** Backs the node up, stops it, restores the backup, and runs the printed start command. */
+  /** Backs the node up, stops it, restores the backup, and runs the printed start command as a shell splits it. */
   readonly restore: (...flags: string[]) => Promise<string>;
 }
 
@@ -31,7 +32,16 @@ async function startScene(): Promise<Scene> {
   const url = `http://127.0.0.1:${port}`;
   writeFileSync(path("secret"), SECRET);
   const flags = (id: string): string[] => [
-    ...["--id", id, "--cluster-id", id, "--data", path(id), "--secret-file", path("secret")],
+    ...[
+      "--id",
+      id,
+      "--cluster-id",
+      id,
+      "--data",
+      path(`${id} node's $data`),
+      "--secret-file",
+      path("secret"),
+    ],
     ...["--listen", `127.0.0.1:${port}`, "--listen-peer", `127.0.0.1:${port + 100}`],
   ];
   const old = start(["serve", ...flags("old"), "--new-cluster", "--founding-wait", "0s"]);
@@ -53,7 +63,10 @@ async function startScene(): Promise<Scene> {
       old.child.kill("SIGTERM");
       await old.ended;
       const { out } = await raftally(["restore", path("backup"), ...flags("new"), ...more]);
-      const printed = /Start it: {2}raftally (.*)\n/.exec(out)?.[1]?.split(" ") ?? [];
+      const line = /Start it: {2}raftally (.*)\n/.exec(out)?.[1];
+      const printed = execFileSync("sh", ["-c", `printf '%s\\n' ${line}`], { encoding: "utf8" })
+        .trim()
+        .split("\n");
       await start([...printed, "--anonymous-from", "loopback"]).until(/"event":"leader"/);
       return out;
     },

@@ -15,6 +15,7 @@ import {
   type ParsedBy,
   StartRefusal,
   savePlan,
+  shellWord,
   type Terminal,
   table,
   version,
@@ -286,7 +287,7 @@ function explainFailedStart({ why }: Failed, nodes: LocalNodes, data: string): s
     const size = nodes.all.length;
     return (
       `too few nodes are left to continue without it (${left.join(", ")} of ${size}). Bring its data back if it was moved; if it is ` +
-      `permanently lost, \`raftally recover --data ${join(data, first)}\` creates a new cluster from the data of ${first}, after ` +
+      `permanently lost, \`raftally recover --data ${shellWord(join(data, first))}\` creates a new cluster from the data of ${first}, after ` +
       "showing what may be missing"
     );
   });

@@ -18,6 +18,7 @@ import {
   printManifest,
   publishFile,
   recordBackup,
+  shellWord,
   systemReason,
   type Terminal,
 } from "../shared/index.ts";
@@ -177,7 +178,7 @@ export class BackupSchedule {
     return commandFailure(
       `No backup was added to ${this.#folder}, and none was deleted.`,
       STRANGER_REASONS[stranger],
-      `raftally restore ${this.#folder}, or an empty directory for the schedule if the cluster is right`,
+      `raftally restore ${shellWord(this.#folder)}, or an empty directory for the schedule if the cluster is right`,
     );
   }
 

@@ -8,7 +8,7 @@
 
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { StartRefusal, systemReason } from "./output.ts";
+import { StartRefusal, shellWord, systemReason } from "./output.ts";
 
 const FORMAT = 1;
 
@@ -87,7 +87,7 @@ export function isLaunched(data: string): boolean {
 
 export function notRunning(data: string): StartRefusal {
   return new StartRefusal(
-    `the local cluster in ${data} is not running: raftally cluster --data ${data} starts it (add --chaos for raftally local). ` +
+    `the local cluster in ${data} is not running: raftally cluster --data ${shellWord(data)} starts it (add --chaos for raftally local). ` +
       "If you started the nodes separately, restart them one at a time with SIGTERM.",
   );
 }

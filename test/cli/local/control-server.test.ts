@@ -194,6 +194,13 @@ describe("a rolling restart that is requested through a local cluster's HTTP adm
     );
   });
 
+  it("quotes the directory in the command that starts a stopped cluster", async () => {
+    const spaced = join(data, "my data");
+    await expect(requestRestart(spaced, () => {})).rejects.toThrow(
+      expect.toBeMessage("launcher not running", spaced, `'${spaced}'`),
+    );
+  });
+
   it("requires POST and the token in control.json, which only its owner can read", async () => {
     let asked = 0;
     publish(() => {
