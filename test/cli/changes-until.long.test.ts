@@ -12,7 +12,7 @@ import {
 } from "./serve/schedule-kit.ts";
 import { raftally } from "./terminal.ts";
 
-const READY = /"url":"([^"]+)"/;
+const READY = /^\{"url".*$/m;
 
 it("the time that raftally changes prints for a change selects, as --until, the rules just before that change", async () => {
   const cluster = await startCluster({ size: 1 });
@@ -35,8 +35,8 @@ it("the time that raftally changes prints for a change selects, as --until, the 
   for (const line of (await run("changes --limit 2")).split("\n")) {
     const [time = ""] = line.split(" ");
     const past = start(["dev", "--port", "0", "--json", "--from-backup", folder, "--until", time]);
-    await past.until(READY);
-    const client = new RaftallyClient({ urls: [READY.exec(past.text())?.[1] ?? ""], timeoutMs: 60_000 });
+    const { url, token } = JSON.parse((await past.until(READY))[0]);
+    const client = new RaftallyClient({ urls: [url], token, timeoutMs: 60_000 });
     earlier.push((await client.policies.get("tokens"))?.max);
   }
   expect(earlier).toEqual([200n, 100n]);

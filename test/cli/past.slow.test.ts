@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, it, onTestFinished } from "vitest";
 import { freePortRange } from "../../chaos/index.ts";
+import type { Finding } from "../../src/client/doctor/index.ts";
 import { NodeClient, RaftallyClient } from "../../src/client/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
 import { listStretches } from "../../src/store/archive/listing.ts";
@@ -40,7 +41,8 @@ async function startScene() {
   const folder = path("backups");
   const schedule = start(["backup", folder, "--every", "6h"], { env });
   await schedule.until(/verified/);
-  const connect = () => new RaftallyClient({ urls: [url], token: operatorToken(SECRET), timeoutMs: 60_000 });
+  const connect = (token = operatorToken(SECRET)) =>
+    new RaftallyClient({ urls: [url], token, timeoutMs: 60_000 });
   const run = (line: string): Promise<Ran> => raftally(line.split(" "), env);
   return {
     folder,
@@ -110,7 +112,7 @@ it(
       undone: { erasures: 1, revocations: 0 },
       tokens: [],
     });
-    expect(JSON.parse((await run(`get last --token ${token} --json`)).out).code).toBe("TOKEN_REQUIRED");
+    await expect(connect(token).get("last")).rejects.toMatchObject({ code: "TOKEN_REQUIRED" });
   },
 );
 
@@ -144,21 +146,44 @@ it(
     });
     expect(readdirSync(folder)).toEqual(names);
 
-    const node = start(["dev", "--port", "0", "--json", "--from-backup", folder, "--until", time]);
-    const { url, token, stoppedAt } = JSON.parse((await node.until(/^\{"url".*$/m))[0]);
+    const startPast = async (...flags: string[]) => {
+      const env = { RAFTALLY_ANONYMOUS_FROM: "network" };
+      const node = start(
+        ["dev", "--port", "0", "--json", "--from-backup", folder, "--until", time, ...flags],
+        { env },
+      );
+      return JSON.parse((await node.until(/^\{"url".*$/m))[0]);
+    };
+    const { url, token, stoppedAt } = await startPast();
     expect(Date.parse(stoppedAt)).toBe(Date.parse(time) - 1);
-    const past = new RaftallyClient({ urls: [url], timeoutMs: 60_000 });
+    const past = new RaftallyClient({ urls: [url], token, timeoutMs: 60_000 });
     // The counter has 2 ms left, so any running clock would expire it by the time of this write.
     await past.increment("tick");
     expect([(await past.get("brief"))?.value, (await past.get("stock"))?.value]).toEqual([1n, 40n]);
-    const operator = new RaftallyClient({ urls: [url], token, timeoutMs: 60_000 });
-    expect([await operator.webhooks.list(), (await operator.tokens()).tokens]).toEqual([[], []]);
-    expect((await new NodeClient(url).status()).status).toMatchObject({
-      stoppedAt,
-      anonymousFrom: "loopback",
-    });
+    expect([await past.webhooks.list(), (await past.tokens()).tokens]).toEqual([[], []]);
+    expect((await new NodeClient(url, { token }).status()).status).toMatchObject({ stoppedAt });
+    expect((await fetch(`${url}/v1/counters/stock`)).status).toBe(401);
+    const open = await startPast("--anonymous-from", "loopback");
+    expect((await fetch(`${open.url}/v1/counters/stock`)).status).toBe(200);
   },
 );
+
+it("doctor judges the backups of a node that shows the past by that node's clock", LONG, async () => {
+  const { folder, connect, run, destroy } = await startScene();
+  const operator = new NodeClient((await connect().status()).url, { token: operatorToken(SECRET) });
+  const listCodes = async (flags = ""): Promise<string[]> =>
+    JSON.parse((await run(`doctor --json ${flags}`.trim())).out).findings.map(({ code }: Finding) => code);
+  // The schedule may still report its first backup, and overwrite the due time.
+  const due = await until(async () => {
+    await operator.announceBackup(`${TTL_MS}ms`);
+    await sleep(TTL_MS);
+    return (await listCodes()).includes("backup-overdue") && (await operator.backupStatus()).due;
+  }, "the backup is overdue");
+  await destroy();
+  const node = start(["dev", "--port", "0", "--json", "--from-backup", folder, "--until", due]);
+  const { url, token } = JSON.parse((await node.until(/^\{"url".*$/m))[0]);
+  expect(await listCodes(`--url ${url} --token ${token}`)).not.toContain("backup-overdue");
+});
 
 it.for([
   "restore backups --until 2027-01-05T14:02:00",

@@ -15,7 +15,8 @@ const devCommand = command({
     "Starts a single node that needs no configuration, and prints its addresses when it is ready. The data " +
       "is in a temporary directory, which is deleted when the node stops.",
     "To reset the node or move its clock from a test, add --control-port, or import raftally/testing.",
-    "With --from-backup, the clock stands still, and the node has no API tokens and sends no webhook. It needs room for two copies of the data in TMPDIR.",
+    "With --from-backup, the clock stands still, and the node has no API tokens and sends no webhook. It serves only the operator token that it prints, " +
+      "unless you add --anonymous-from, and ignores RAFTALLY_ANONYMOUS_FROM. It needs room for two copies of the data in TMPDIR.",
   ],
   positionals: [],
   options: DEV_OPTIONS,
@@ -26,7 +27,12 @@ const devCommand = command({
   ],
   exits: USUAL_EXITS,
   isLongRunning: true,
-  run: async ({ values }, terminal) => (await import("../serve/index.ts")).dev(values, terminal),
+  async run({ values, source }, terminal) {
+    // The variable may belong to a real node, whose data is protected by access rules that the copy lacks.
+    const isInherited = values.fromBackup !== undefined && source("anonymousFrom") === "environment";
+    const { dev } = await import("../serve/index.ts");
+    return await dev(isInherited ? { ...values, anonymousFrom: undefined } : values, terminal);
+  },
 });
 
 export const clusterCommand = command({

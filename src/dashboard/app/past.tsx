@@ -3,7 +3,7 @@ import { useCallback } from "preact/hooks";
 import { useCluster } from "./services.ts";
 
 /** The time at which the clock of `raftally dev --from-backup` stands. Undefined for any other cluster. */
-function useStoppedAt(): string | undefined {
+export function useStoppedAt(): string | undefined {
   return useCluster(({ nodes }) => nodes[0]?.report?.stoppedAt);
 }
 

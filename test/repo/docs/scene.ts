@@ -72,8 +72,8 @@ export class Scene {
     return this.#run("bash", "-e", "-o", "pipefail", "-c", this.here(script));
   }
 
-  /** Starts commands that do not end by themselves, and waits for their output to match. They end with the test. */
-  begin(script: string, until: RegExp): Promise<void> {
+  /** Starts commands that do not end by themselves, and returns their output once it matches. They end with the test. */
+  begin(script: string, until: RegExp): Promise<string> {
     const child = spawn("bash", ["-e", "-c", this.here(script)], {
       cwd: this.directory,
       env: { ...this.env, RAFTALLY_FOUNDING_WAIT: "0s" },
@@ -89,7 +89,7 @@ export class Scene {
     return new Promise((resolve, reject) => {
       const hear = (chunk: Buffer): void => {
         text += chunk.toString("utf8");
-        if (until.test(text)) resolve();
+        if (until.test(text)) resolve(text);
       };
       child.stdout.on("data", hear);
       child.stderr.on("data", hear);

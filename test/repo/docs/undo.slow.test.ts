@@ -9,6 +9,7 @@ import { findBlock } from "./blocks.ts";
 import { Scene } from "./scene.ts";
 
 const PAGE = "docs/how-to/undo.md";
+const TOKEN = /Operator token: +(\S+)\n/;
 
 async function run(scene: Scene, script: string): Promise<string> {
   const { exitCode, out, all } = await scene.shell(script);
@@ -20,8 +21,8 @@ it("the page gets back counters, a policy and a stock, and the cluster keeps its
   timeout: 300_000,
 }, async () => {
   const scene = await Scene.open(1);
-  const connect = (port: number) =>
-    new RaftallyClient({ urls: [scene.here(`http://127.0.0.1:${port}`)], timeoutMs: 60_000 });
+  const connect = (port: number, options: { token?: string } = {}) =>
+    new RaftallyClient({ urls: [scene.here(`http://127.0.0.1:${port}`)], timeoutMs: 60_000, ...options });
   const client = connect(4000);
   await scene.begin("raftally backup backups --every 6h", /verified/);
   await client.batch([
@@ -61,10 +62,13 @@ it("the page gets back counters, a policy and a stock, and the cluster keeps its
       .replace("/var/backups/raftally", "backups")
       .replace("2026-11-21T09:30:00Z", mistakeAt);
   await run(scene, block("lost.csv"));
-  await scene.begin(block("raftally dev"), /HTTP and dashboard/);
-  expect(await readBilling(connect(4004))).toEqual(billing);
-  await run(scene, block("policy export"));
-  await run(scene, block("stock:pears"));
+  const [, token = ""] = TOKEN.exec(await scene.begin(block("raftally dev"), TOKEN)) ?? [];
+  expect(await readBilling(connect(4004, { token }))).toEqual(billing);
+  // An interactive shell continues after an error. The first read fails because its file exists, and the others lack the token.
+  for (const part of ["lost.csv", "policy export", "stock:pears"])
+    expect((await scene.shell(`set +e\nPAST_TOKEN=wrong\n${block(part)}`)).exitCode, part).not.toBe(0);
+  await run(scene, `PAST_TOKEN=${token}\n${block("policy export")}`);
+  await run(scene, `PAST_TOKEN=${token}\n${block("stock:pears")}`);
 
   expect(await client.get("visits:home")).toMatchObject({ value: 72n });
   expect(await client.get("visits:shop")).toMatchObject({ value: 5n, expiresAt: shop?.expiresAt });
