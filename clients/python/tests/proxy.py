@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
@@ -94,10 +95,12 @@ class Proxy:
 
 
 @asynccontextmanager
-async def start_proxy(node_url: str, prefix: str = "/raftally") -> AsyncIterator[Proxy]:
+async def start_proxy(
+    node_url: str, prefix: str = "/raftally", tls: ssl.SSLContext | None = None
+) -> AsyncIterator[Proxy]:
     proxy = Proxy(node_url, prefix)
-    server = await asyncio.start_server(proxy.serve, "127.0.0.1", 0, backlog=1024)
-    proxy.url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}{prefix}"
+    server = await asyncio.start_server(proxy.serve, "127.0.0.1", 0, backlog=1024, ssl=tls)
+    proxy.url = f"{'https' if tls else 'http'}://127.0.0.1:{server.sockets[0].getsockname()[1]}{prefix}"
     try:
         yield proxy
     finally:

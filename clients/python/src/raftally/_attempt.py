@@ -1,10 +1,12 @@
 """Sends one request within its timeout, in the caller's thread or task."""
 
 import inspect
+import ssl
 import sys
 import threading
+from asyncio import CancelledError
 from collections.abc import Coroutine, Iterator
-from contextlib import aclosing, closing
+from contextlib import AbstractAsyncContextManager, aclosing, closing
 from typing import Any, cast
 
 import anyio
@@ -12,7 +14,7 @@ import httpx
 
 from ._clock import call_later
 from ._network import Deadline, current_deadline, limit_stream, limit_timeout
-from ._retries import Reply, Send, read_response
+from ._retries import Reply, Send, read_response, to_request_error
 from ._transports import Connections, add_stream
 
 # The timeouts of httpx fire first, because they know more precisely whether a request was sent.
@@ -29,6 +31,7 @@ class Progress:
         # An asynchronous transport may run a blocking one in a thread.
         self._lock = threading.Lock()
         self._is_connecting = self._is_sent = self._is_abandoned = False
+        self._stream: Any = None
 
     def __call__(self, event: str, info: dict[str, Any]) -> Coroutine[Any, Any, None] | None:
         # Either client may have either kind of transport. httpcore demands a coroutine only if it awaits.
@@ -39,6 +42,16 @@ class Progress:
 
     async def _note_async(self, event: str, info: dict[str, Any]) -> None:
         self._note(event, info, is_async=True)
+        if event.endswith(CONNECTED):
+            self._stream = info["return_value"]
+        # httpcore forgets the socket of a cancelled handshake without closing it.
+        if (
+            event.endswith("start_tls.failed")
+            and self._stream
+            and isinstance(info["exception"], CancelledError)
+        ):
+            with anyio.CancelScope(shield=True):
+                await self._stream.aclose()
 
     def _note(self, event: str, info: dict[str, Any], is_async: bool) -> None:
         if event.endswith("send_request_headers.started"):
@@ -113,13 +126,13 @@ class Attempt:
                 if self._is_timed() and "network_stream" not in response.extensions:
                     response.stream = TimedBody(response.stream, deadline)
                 content = read_content(response)
-        except httpx.RequestError as error:
-            return error
+        except (httpx.RequestError, ssl.SSLError) as error:
+            return to_request_error(error)
         finally:
             current_deadline.reset(token)
         return self._finish(response, content, is_blocking=True)
 
-    async def send_async(self, transport: httpx.AsyncBaseTransport) -> Reply:
+    async def send_async(self, loan: AbstractAsyncContextManager[httpx.AsyncBaseTransport]) -> Reply:
         def expire() -> None:
             if self._is_timed():
                 scope.cancel()
@@ -127,11 +140,14 @@ class Attempt:
         with anyio.CancelScope() as scope:
             timer = call_later(self._step.timeout + GRACE_SECONDS, expire)
             try:
-                async with aclosing(await transport.handle_async_request(self._request)) as response:
+                async with (
+                    loan as transport,
+                    aclosing(await transport.handle_async_request(self._request)) as response,
+                ):
                     content = await response.aread()
                 return self._finish(response, content, is_blocking=False)
-            except httpx.RequestError as error:
-                return error
+            except (httpx.RequestError, ssl.SSLError) as error:
+                return to_request_error(error)
             finally:
                 timer.cancel()
         return self._progress.abandon()

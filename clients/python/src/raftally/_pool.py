@@ -4,8 +4,7 @@ import asyncio
 import functools
 import ssl
 from collections import defaultdict
-from collections.abc import Coroutine, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Coroutine, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, TypeVar
 
@@ -67,7 +66,7 @@ class Pool:
     def __init__(self, settings: Settings, connections: Connections | None) -> None:
         self.settings, self._connections = settings, connections
         # httpx needs quadratic time for many connections, so each request in flight has its own transport.
-        self._idle: list[httpx.AsyncBaseTransport] = []
+        self.idle: list[httpx.AsyncBaseTransport] = []
         self.room: dict[str, asyncio.Semaphore] = defaultdict(lambda: asyncio.Semaphore(IN_FLIGHT_MAX))
         self.tasks: set[asyncio.Task[Any]] = set()
 
@@ -77,15 +76,6 @@ class Pool:
         self.tasks.add(task)
         task.add_done_callback(self.tasks.discard)
         return task
-
-    @contextmanager
-    def lend_transport(self) -> Iterator[httpx.AsyncBaseTransport]:
-        idle = self._idle
-        transport = idle.pop() if idle else self.settings.create_transport(httpx.AsyncHTTPTransport)
-        try:
-            yield transport
-        finally:
-            idle.append(transport)
 
     async def send(self, step: Send) -> Reply:
         if self._connections:
@@ -107,11 +97,31 @@ class Pool:
         else:
             await room.acquire()
         try:
-            with self.lend_transport() as transport:
-                return await self.settings.prepare(step, self._connections).send_async(transport)
+            return await self.settings.prepare(step, self._connections).send_async(Loan(self))
         finally:
             room.release()
 
     async def aclose(self) -> None:
-        for transport in self._idle:
+        for transport in self.idle:
             await transport.aclose()
+
+
+class Loan:
+    """Lends a transport of the pool to one request."""
+
+    def __init__(self, pool: Pool) -> None:
+        self._pool = pool
+
+    async def __aenter__(self) -> httpx.AsyncBaseTransport:
+        idle, settings = self._pool.idle, self._pool.settings
+        self._transport = idle.pop() if idle else settings.create_transport(httpx.AsyncHTTPTransport)
+        return self._transport
+
+    async def __aexit__(self, _: object, error: BaseException | None, __: object) -> None:
+        # A user's transport also carries other requests.
+        if not isinstance(error, asyncio.CancelledError) or self._pool.settings.transport is not None:
+            self._pool.idle.append(self._transport)
+            return
+        # After a cancellation, httpcore can keep a connection that it never uses or closes again.
+        with anyio.CancelScope(shield=True):
+            await asyncio.shield(self._pool.spawn(self._transport.aclose()))

@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+import ssl
 from collections.abc import AsyncIterator, Callable
 from json.encoder import encode_basestring_ascii as quote
 from typing import Any, Literal
@@ -9,9 +10,10 @@ from typing import Any, Literal
 import anyio
 import httpx
 
+from ._attempt import Progress
 from ._clock import monotonic
-from ._pool import IN_FLIGHT_MAX, Pool
-from ._retries import NEVER_SENT, Call, Reply, Response, Send, parse_json, read_response
+from ._pool import IN_FLIGHT_MAX, Loan, Pool
+from ._retries import NEVER_SENT, Call, Reply, Response, Send, parse_json, read_response, to_request_error
 
 CALLS_PATH = "/v1/calls"
 KEYED_PATH = re.compile(r"/v1/counters/[^/]+/(?:increment|confirm|release|resize)")
@@ -117,8 +119,8 @@ class SharedRequest:
                     self.leave_queue()
                     return await self._exchange(pool, node_url)
             return "unknown"
-        except httpx.RequestError as cause:
-            error = cause
+        except (httpx.RequestError, ssl.SSLError) as cause:
+            error = to_request_error(cause)
             return "broken" if self.is_written else "unknown"
         except Exception as cause:
             # A mock can raise any error, which belongs to the callers.
@@ -147,7 +149,10 @@ class SharedRequest:
         body = self._format_body()
         headers = {"Content-Type": "application/json", "Content-Length": str(len(body))}
         request = pool.settings.build_request("POST", node_url + CALLS_PATH, headers, LateBody(write))
-        with pool.lend_transport() as transport:
+        if request.url.scheme == "https":
+            # The trace closes the socket of a cancelled handshake.
+            request.extensions["trace"] = Progress(None)
+        async with Loan(pool) as transport:
             response = await transport.handle_async_request(request)
             # A server can respond before it has read the body.
             self.is_written = True
