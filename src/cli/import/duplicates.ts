@@ -25,6 +25,23 @@ export class KeyHashes {
     for (const [index, one] of sorted.entries()) if (one === sorted[index + 1]) repeated.add(one);
     return repeated.size === 0 ? undefined : (key) => repeated.has(hash(key));
   }
+
+  get size(): number {
+    return this.#count;
+  }
+
+  /** Returns the first position of the key's hash, if any key has that hash. Call it after `suspects`, which sorts the hashes. */
+  find(key: string): number | undefined {
+    const wanted = hash(key);
+    let low = 0;
+    let high = this.#count;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#hashes[middle] ?? 0) < wanted) low = middle + 1;
+      else high = middle;
+    }
+    return low < this.#count && this.#hashes[low] === wanted ? low : undefined;
+  }
 }
 
 /** Combines two 32-bit hashes into 53 bits, the most that a `number` holds exactly. */
