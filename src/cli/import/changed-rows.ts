@@ -34,6 +34,7 @@ export interface UsageFile extends FileRange {
   /** The period of each subject's earliest row, if it takes new events. */
   readonly earliestPeriods: ReadonlyMap<string, OpenPeriod>;
   readonly hasTypes: boolean;
+  readonly isRounded: boolean;
 }
 
 const toSlot = (subject: string, at: number, label = ""): string => `${subject}\n${at}\n${label}`;
@@ -99,10 +100,13 @@ export class ChangedRows {
     });
   }
 
-  /** The cluster stores neither the type of a row nor its address within an IPv6 network, but the derived ID depends on both. */
+  /**
+   * The cluster stores neither the type of a row nor its address within an IPv6 network, but the derived ID depends on both. The ID
+   * of a rounded row cannot be recomputed from its stored value, so with `--round` any row of the slot may be the earlier total.
+   */
   #hasSameOrigin(row: ImportedEvent, { event, by }: StoredRow): boolean {
     const mayShareSlot = this.#file.hasTypes || isIPv6(row.subject);
-    return !mayShareSlot || event.startsWith(derivePrefix({ ...row, by }));
+    return !mayShareSlot || this.#file.isRounded || event.startsWith(derivePrefix({ ...row, by }));
   }
 
   /** Reads the periods of these rows, unless they have been read. Each round asks for one row of each likely period. */

@@ -5,22 +5,21 @@ import { idProblem, keyProblem } from "../../state-machine/index.ts";
 import { type ExpiryOptions, parseExpiry } from "./expiries.ts";
 import { quote } from "./findings.ts";
 import type { DataRow } from "./layout.ts";
-import { type DecimalMark, FRACTION, ROUNDED, readNumber, valueIn } from "./numbers.ts";
+import { type DecimalMark, FRACTION, ROUNDED, readNumber, type Scaling, valueIn } from "./numbers.ts";
+import type { Amount } from "./rounding.ts";
 
-export interface Entry {
+export interface Entry extends Amount {
   readonly line: number;
   /** The key, including the prefix from `--key-prefix`. */
   readonly key: string;
-  readonly value: bigint;
   /** A duration, or a timestamp in Unix ms. */
   readonly expires: string | number | undefined;
   /** Whether the expiry is a local time that the zone skips or repeats. */
   readonly isClockChange?: boolean | undefined;
 }
 
-export interface EntryOptions extends ExpiryOptions {
+export interface EntryOptions extends ExpiryOptions, Scaling {
   readonly keyPrefix?: string | undefined;
-  readonly scale?: number | undefined;
   /** Undefined if neither the user nor the file has shown which decimal mark the values use. */
   readonly mark?: DecimalMark | undefined;
 }
@@ -59,31 +58,37 @@ export function parseEntry(row: DataRow, options: EntryOptions): Entry | Invalid
   const problem = keyProblem(key);
   if (problem !== undefined) return { why: `the key ${quote(key)} ${problem}`, advice: FIX };
   if (row.value === undefined) return { why: `${quote(row.key)} has no value`, advice: FIX };
-  const value = parseValue(row.value, options.mark, options.scale);
-  if (typeof value !== "bigint") return value;
-  if (row.expires === undefined) return { line, key, value, expires: undefined };
+  const amount = parseValue(row.value, options.mark, options);
+  if ("why" in amount) return amount;
+  const { value, rounding } = amount;
+  if (row.expires === undefined) return { line, key, value, rounding, expires: undefined };
   const expiry = parseExpiry(row.expires.text, row.expires.column, options);
   if (expiry.kind === "invalid")
     return { why: `the expiry ${quote(row.expires.text)} ${expiry.why}`, advice: expiry.advice };
   if (expiry.kind === "timestamp")
-    return { line, key, value, expires: expiry.at, isClockChange: expiry.isClockChange };
-  return { line, key, value, expires: expiry.kind === "never" ? undefined : expiry.text };
+    return { line, key, value, rounding, expires: expiry.at, isClockChange: expiry.isClockChange };
+  return { line, key, value, rounding, expires: expiry.kind === "never" ? undefined : expiry.text };
 }
 
-export function parseValue(text: string, mark: DecimalMark | undefined, scale?: number): bigint | Invalid {
-  const written = readNumber(text, scale);
+export function parseValue(text: string, mark: DecimalMark | undefined, scaling?: Scaling): Amount | Invalid {
+  const written = readNumber(text, scaling);
   const value = valueIn(written, { mark });
-  if (typeof value === "bigint") {
-    if (value >= INT64_MIN && value <= INT64_MAX) return value;
-    return { why: `${quote(text)} does not fit into a signed 64-bit integer`, advice: FIX };
-  }
+  if (typeof value === "object") return checkRange(value, text);
   if (/^[-\u2013\u2014]$/.test(text))
     return { why: `${quote(text)} could mean 0 or an unknown value`, advice: "write 0, or remove the line" };
   if (value !== undefined) return { why: `${quote(text)} ${value}`, advice: NUMBER_ADVICE[value] ?? FIX };
   const { point, comma } = written.kind === "ambiguous" ? written : { point: undefined, comma: undefined };
   return {
-    why: `${quote(text)} is ${comma ?? "a fraction"} with a decimal comma, but ${point ?? "a fraction"} with a decimal point`,
+    why: `${quote(text)} is ${comma?.value ?? "a fraction"} with a decimal comma, but ${point?.value ?? "a fraction"} with a decimal point`,
     advice: WHICH_MARK,
+  };
+}
+
+export function checkRange(amount: Amount, text?: string): Amount | Invalid {
+  if (amount.value >= INT64_MIN && amount.value <= INT64_MAX) return amount;
+  return {
+    why: `${quote(text ?? String(amount.value))} does not fit into a signed 64-bit integer`,
+    advice: FIX,
   };
 }
 

@@ -79,3 +79,15 @@ function findMemberEnd(text: string, start: number, bytesMax: number): number {
 function tooLarge(what: string): ImportError {
   return new ImportError(`The JSON ${what}.`, EXAMPLE);
 }
+
+const LONG_DECIMAL = /[0-9.]{17}/;
+/** The closing quote is optional, so that a line which lacks it takes linear time. */
+const STRING_OR_FRACTION = /"[^"\\]*(?:\\.[^"\\]*)*"?|-?[0-9]+(?:\.[0-9]+(?:e[+-]?[0-9]+)?)?/gi;
+
+/** Turns the fractions that have more digits than a double into strings, so that parsing the JSON keeps all of them. */
+export function quoteLongFractions(json: string): string {
+  if (!LONG_DECIMAL.test(json)) return json;
+  return json.replace(STRING_OR_FRACTION, (token) =>
+    !token.startsWith('"') && token.includes(".") && LONG_DECIMAL.test(token) ? `"${token}"` : token,
+  );
+}

@@ -4,11 +4,20 @@
  * column.
  */
 
+import { type Amount, FINE_UNIT } from "./rounding.ts";
+
 export type DecimalMark = "." | ",";
 
+export interface Scaling {
+  /** Multiplies a number, so that a fraction can become whole, and rounds floating-point noise. */
+  readonly scale?: number | undefined;
+  /** Rounds any remaining fraction to the nearest whole number, and a half away from zero. */
+  readonly round?: boolean | undefined;
+}
+
 export type Written =
-  | { readonly kind: "whole"; readonly value: bigint; readonly proves?: DecimalMark }
-  | { readonly kind: "ambiguous"; readonly point: bigint | undefined; readonly comma: bigint | undefined }
+  | { readonly kind: "whole"; readonly amount: Amount; readonly proves?: DecimalMark }
+  | { readonly kind: "ambiguous"; readonly point: Amount | undefined; readonly comma: Amount | undefined }
   | { readonly kind: "wrong"; readonly why: string };
 
 const PLAIN = /^[0-9]+$/;
@@ -34,28 +43,29 @@ export function lastMark(text: string): DecimalMark {
   return text.lastIndexOf(",") > text.lastIndexOf(".") ? "," : ".";
 }
 
-/** @param scale - multiplies the number, so that a fraction can become whole, and rounds floating-point noise. */
-export function readNumber(text: string, scale?: number): Written {
+export function readNumber(text: string, scaling: Scaling = {}): Written {
   if (text.length > NUMBER_CHARACTERS_MAX) return { kind: "wrong", why: NO_NUMBER };
   const trimmed = text.trim().replace(PARENTHESES, "-$1").trimEnd();
   const sign = /^[-\u2212]/.test(trimmed) ? -1n : 1n;
   const digits = trimmed.replace(/^[-+\u2212]/, "");
-  if (PLAIN.test(digits)) return { kind: "whole", value: sign * BigInt(scale ?? 1) * BigInt(digits) };
+  const factor = sign * BigInt(scaling.scale ?? 1);
+  if (PLAIN.test(digits)) return { kind: "whole", amount: { value: factor * BigInt(digits) } };
   const scientific = SCIENTIFIC.exec(digits);
-  if (scientific !== null) return readScientific(sign, scientific, scale);
+  if (scientific !== null) return readScientific(sign, scientific, scaling);
   const spaced = SPACED.exec(digits)?.[0];
   const rest = spaced === undefined ? digits : spaced.replace(/[^0-9]/g, "") + digits.slice(spaced.length);
-  if (PLAIN.test(rest)) return { kind: "whole", value: sign * BigInt(scale ?? 1) * BigInt(rest) };
-  const point = wholeWith(".", rest, scale);
-  const comma = wholeWith(",", rest, scale);
+  if (PLAIN.test(rest)) return { kind: "whole", amount: { value: factor * BigInt(rest) } };
+  const point = signed(sign, wholeWith(".", rest, scaling));
+  const comma = signed(sign, wholeWith(",", rest, scaling));
   if (typeof point === "string" && typeof comma === "string")
     return { kind: "wrong", why: point === comma ? point : FRACTION };
-  const value = { point: signed(sign, point), comma: signed(sign, comma) };
-  if (typeof point === "bigint" && typeof comma === "string" && comma === NO_NUMBER)
-    return { kind: "whole", value: sign * point, proves: "." };
-  if (typeof comma === "bigint" && typeof point === "string" && point === NO_NUMBER)
-    return { kind: "whole", value: sign * comma, proves: "," };
-  return { kind: "ambiguous", ...value };
+  if (typeof point !== "string" && comma === NO_NUMBER) return { kind: "whole", amount: point, proves: "." };
+  if (typeof comma !== "string" && point === NO_NUMBER) return { kind: "whole", amount: comma, proves: "," };
+  return {
+    kind: "ambiguous",
+    point: typeof point === "string" ? undefined : point,
+    comma: typeof comma === "string" ? undefined : comma,
+  };
 }
 
 /** A floating-point number is exact up to this many digits. */
@@ -70,50 +80,63 @@ const ROUND_DIGITS_MAX = 10;
 function readScientific(
   sign: bigint,
   [, whole = "", fraction = "", exponent]: RegExpExecArray,
-  scale: number | undefined,
+  scaling: Scaling,
 ): Written {
   const mantissa = BigInt(whole + fraction);
   const missing = Number(exponent) - fraction.length;
-  const value = toWhole(mantissa * 10n ** BigInt(Math.max(0, missing)), Math.max(0, -missing), scale);
-  if (typeof value === "string") return { kind: "wrong", why: value };
-  const digits = String(value / BigInt(scale ?? 1));
+  const amount = signed(
+    sign,
+    toWhole(mantissa * 10n ** BigInt(Math.max(0, missing)), Math.max(0, -missing), scaling),
+  );
+  if (typeof amount === "string") return { kind: "wrong", why: amount };
+  const digits = String((sign * amount.value) / BigInt(scaling.scale ?? 1));
   const isExact =
     missing <= 0
       ? digits.length <= FLOAT_DIGITS_MAX
       : digits.length <= ROUND_DIGITS_MAX && /^0*$/.test(digits.slice(2));
-  return isExact ? { kind: "whole", value: sign * value } : { kind: "wrong", why: ROUNDED };
+  return isExact ? { kind: "whole", amount } : { kind: "wrong", why: ROUNDED };
 }
 
-function signed(sign: bigint, value: bigint | string): bigint | undefined {
-  return typeof value === "bigint" ? sign * value : undefined;
+function signed(sign: bigint, amount: Amount | string): Amount | string {
+  if (sign > 0n || typeof amount === "string") return amount;
+  const { value, rounding } = amount;
+  return { value: -value, rounding: rounding && { ...rounding, difference: -rounding.difference } };
 }
 
 export const ROUNDED = "was rounded by a spreadsheet or another program, and has lost digits";
 export const NO_NUMBER = "is not a number";
 export const FRACTION = "is not a whole number";
 
-/**
- * Parses `text` with `mark` as the decimal mark and the other of point and comma as the thousands separator. If the
- * result is not a whole number, returns the reason as a string.
- */
-function wholeWith(mark: DecimalMark, text: string, scale: number | undefined): bigint | string {
+/** Matches a number with `mark` as the decimal mark, and the other of point and comma as the thousands separator. */
+function createPattern(mark: DecimalMark): RegExp {
   const other = mark === "." ? "," : "\\.";
   // The Indian system groups digits in pairs above the thousands, as in 1,23,456.
   const indian = mark === "." ? "|[1-9][0-9]?(?:,[0-9]{2})+,[0-9]{3}" : "";
   // A spreadsheet's format with optional digits, such as `#.##`, writes `19.` and `.5`.
-  const form = new RegExp(`^([0-9]*|[1-9][0-9]{0,2}(?:${other}[0-9]{3})+${indian})(?:\\${mark}([0-9]*))?$`);
-  const [, whole = "", fraction = ""] = form.exec(text) ?? [];
-  if (whole + fraction === "") return NO_NUMBER;
-  return toWhole(BigInt(whole.replace(/[^0-9]/g, "") + fraction), fraction.length, scale);
+  return new RegExp(`^([0-9]*|[1-9][0-9]{0,2}(?:${other}[0-9]{3})+${indian})(?:\\${mark}([0-9]*))?$`);
 }
 
+const PATTERNS = { ".": createPattern("."), ",": createPattern(",") };
+
+/** Parses `text` with `mark` as the decimal mark. If the result is not a whole number, returns the reason as a string. */
+function wholeWith(mark: DecimalMark, text: string, scaling: Scaling): Amount | string {
+  const [, whole = "", fraction = ""] = PATTERNS[mark].exec(text) ?? [];
+  if (whole + fraction === "") return NO_NUMBER;
+  return toWhole(BigInt(whole.replace(/[^0-9]/g, "") + fraction), fraction.length, scaling);
+}
+
+const NOISE_DIVISOR = 10n ** BigInt(FLOAT_DIGITS_MAX);
+
 /** Returns `digits / 10 ** decimals * scale`, or {@link FRACTION}. Noise is a relative error of at most 1e-15. */
-function toWhole(digits: bigint, decimals: number, scale: number | undefined): bigint | string {
+function toWhole(digits: bigint, decimals: number, { scale, round }: Scaling): Amount | string {
   const scaled = digits * BigInt(scale ?? 1);
   const power = 10n ** BigInt(decimals);
-  const nearest = (scaled + power / 2n) / power;
-  const noise = scale === undefined ? 0n : scaled / 10n ** BigInt(FLOAT_DIGITS_MAX);
-  return nearest * power >= scaled - noise && nearest * power <= scaled + noise ? nearest : FRACTION;
+  const value = (scaled + power / 2n) / power;
+  const excess = value * power - scaled;
+  if (excess === 0n) return { value };
+  const isNoise = scale !== undefined && (excess < 0n ? -excess : excess) <= scaled / NOISE_DIVISOR;
+  if (round === true) return { value, rounding: { difference: (excess * FINE_UNIT) / power, isNoise } };
+  return isNoise ? { value } : FRACTION;
 }
 
 export interface Style {
@@ -125,13 +148,13 @@ export interface Style {
  * Returns the value of a parsed number under the column's decimal mark. Returns the reason as a string if the number is
  * invalid, or undefined if the value depends on a decimal mark that is not known.
  */
-export function valueIn(written: Written, { mark }: Style): bigint | string | undefined {
+export function valueIn(written: Written, { mark }: Style): Amount | string | undefined {
   if (written.kind === "wrong") return written.why;
   if (written.kind === "whole") {
     const isAgainst = written.proves !== undefined && mark !== undefined && written.proves !== mark;
     return isAgainst
       ? `uses a different decimal mark than the rest of the column ("${mark}")`
-      : written.value;
+      : written.amount;
   }
   if (mark === undefined) return undefined;
   return (mark === "." ? written.point : written.comma) ?? FRACTION;

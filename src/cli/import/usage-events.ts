@@ -3,14 +3,15 @@
 import { hash } from "node:crypto";
 import { LABEL_BYTES_MAX, utf8Bytes } from "../../state-machine/index.ts";
 import { type Column, words } from "./columns.ts";
-import { FIX, type Invalid, nameProblem, parseValue } from "./entries.ts";
+import { checkRange, FIX, type Invalid, nameProblem, parseValue } from "./entries.ts";
 import { type DateOrder, parseTime } from "./expiries.ts";
 import { quote } from "./findings.ts";
 import type { Layout } from "./layout.ts";
-import type { DecimalMark } from "./numbers.ts";
+import type { DecimalMark, Scaling } from "./numbers.ts";
 import { findNamed, findRole, NAMES, readCell, requireRole } from "./record-columns.ts";
 import type { Item } from "./record-import.ts";
 import type { RecordRow, Records } from "./records.ts";
+import { type Amount, addAmounts, formatFine, toExact } from "./rounding.ts";
 import type { Values } from "./run.ts";
 import { isTotalLabel } from "./totals.ts";
 
@@ -97,7 +98,7 @@ interface EventOptions {
   readonly zone: string;
   readonly order: DateOrder | undefined;
   readonly mark: DecimalMark | undefined;
-  readonly scale: number | undefined;
+  readonly scaling: Scaling;
   /** The ignored columns that an earlier import may have used as IDs. */
   readonly unusedIds: readonly Column[];
 }
@@ -126,7 +127,7 @@ export function findTotal(
 export function parseEvent(
   row: RecordRow,
   columns: EventColumns,
-  { zone, order, mark, scale, unusedIds }: EventOptions,
+  { zone, order, mark, scaling, unusedIds }: EventOptions,
 ): ImportedEvent | Invalid {
   const subject = readCell(row, columns.subject, ":") ?? "";
   const id = columns.ID.length === 0 ? undefined : (readCell(row, columns.ID) ?? "");
@@ -137,29 +138,31 @@ export function parseEvent(
     return { why: `the label ${quote(label)} has more than ${LABEL_BYTES_MAX} bytes`, advice: FIX };
   const time = parseTime(readCell(row, columns.time), zone, order);
   if ("why" in time) return time;
-  const factor = BigInt(scale ?? 1);
-  let by = columns.value.length === 0 ? factor : 0n;
+  const factor = BigInt(scaling.scale ?? 1);
+  let amount: Amount = { value: columns.value.length === 0 ? factor : 0n };
   for (const column of columns.value) {
     const text = row.zeroDashes?.includes(column.index) ? "0" : readCell(row, [column]);
-    const part =
-      text === undefined ? { why: "the value is missing", advice: FIX } : parseValue(text, mark, scale);
-    const sum = typeof part === "bigint" && by !== 0n ? parseValue(String(by + part), mark) : part;
-    if (typeof sum !== "bigint") return sum;
-    by = sum;
+    if (text === undefined) return { why: "the value is missing", advice: FIX };
+    const part = parseValue(text, mark, scaling);
+    const sum: Amount | Invalid = "why" in part ? part : checkRange(addAmounts(amount, part));
+    if ("why" in sum) return sum;
+    amount = sum;
   }
+  const { value: by, rounding } = amount;
   const traits = columns.traits.flatMap((column) => readCell(row, [column]) ?? []).join("\n");
   const writtenAt = time.local ?? time.at;
   return {
     line: row.line,
     identity:
       id === undefined
-        ? formatContent({ subject, writtenAt, by, scale: factor, traits })
+        ? formatContent({ subject, writtenAt, by, rounding, scale: factor, traits })
         : `${subject}\n${id}`,
     writtenAt,
     scale: factor,
     subject,
     event: id ?? "",
     by,
+    rounding,
     at: time.at,
     hasZone: time.local === undefined,
     label,
@@ -171,12 +174,19 @@ export function parseEvent(
   };
 }
 
-type Content = Pick<ImportedEvent, "subject" | "writtenAt" | "by" | "scale" | "traits">;
+type Content = Pick<ImportedEvent, "subject" | "writtenAt" | "by" | "rounding" | "scale" | "traits">;
 
-/** The identity of a row without an ID. The zone and the scale are left out, so that a rerun that changes them can be detected. */
-function formatContent({ subject, writtenAt, by, scale, traits }: Content): string {
-  const unscaled = by % scale === 0n ? by / scale : Number(by) / Number(scale);
-  return `${subject}\n${writtenAt} ${unscaled} ${traits}`;
+/**
+ * The identity of a row without an ID. The zone, the scale and the rounding are left out, so that a rerun that changes them can be
+ * detected.
+ */
+function formatContent(content: Content): string {
+  return `${content.subject}\n${content.writtenAt} ${unscale(content)} ${content.traits}`;
+}
+
+function unscale({ by, rounding, scale }: Content): bigint | number {
+  if (rounding?.isNoise === false) return Number(formatFine(toExact({ value: by, rounding }) / scale));
+  return by % scale === 0n ? by / scale : Number(by) / Number(scale);
 }
 
 /** The start of the derived IDs of all rows with this content. */

@@ -951,9 +951,9 @@ describe("an import of counters", () => {
     expect((await run(content, `--add --dry-run --scale ${scale}`)).exitCode).toBe(0);
   });
 
-  it("suggests no --scale if even the largest leaves a fraction", async () => {
+  it("suggests --scale with --round if even the largest scale leaves a fraction", async () => {
     const { exitCode, error } = await run("key,value\na,0.5\nb,0.333333333333333");
-    expect([exitCode, error.includes("--scale")]).toEqual([1, false]);
+    expect([exitCode, error.match(/--scale \S+ \S+/g)]).toEqual([1, ["--scale 1000000 --round,"]]);
   });
 
   it("reads an expiry with a month name in --zone, and does not skip it as a bad row without a zone", async () => {

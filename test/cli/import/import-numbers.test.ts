@@ -5,11 +5,13 @@ import { cases, ownSeed } from "../../support/cases.ts";
 
 const RUNS = { seed: ownSeed(39_117), numRuns: cases(2_000) };
 
-const read = (text: string, mark?: "." | ","): unknown => valueIn(readNumber(text), { mark });
+function read(text: string, mark?: "." | ",", scale?: number): unknown {
+  const amount = valueIn(readNumber(text, { scale }), { mark });
+  return typeof amount === "object" ? amount.value : amount;
+}
 
 describe("a number imported with --scale, which multiplies it into an integer,", () => {
-  const scaled = (text: string, scale?: number): unknown =>
-    valueIn(readNumber(text, scale), { mark: undefined });
+  const scaled = (text: string, scale?: number): unknown => read(text, undefined, scale);
 
   it.each([
     ["6.6000000000000005 times 100 is rounded to 660", "6.6000000000000005", 100, 660n],
@@ -39,7 +41,7 @@ describe("a number imported with --scale, which multiplies it into an integer,",
       fc.property(units, units, fc.constantFrom(8, 100, 1_000, 10 ** 9), (a, b, scale) => {
         const sum = a / scale + b / scale;
         for (const text of [String(sum), sum.toExponential(16)])
-          expect(valueIn(readNumber(text, scale), { mark: "." })).toBe(BigInt(a + b));
+          expect(read(text, ".", scale)).toBe(BigInt(a + b));
       }),
       RUNS,
     );
