@@ -22,7 +22,12 @@ it("repeated sign-ups, expired grants and shortened windows match the reference 
     for (const name of world.modelCases) seen.add(name);
   }
   expect(
-    [...WEBHOOK_CASES, ...ASSIGNMENT_CASES, ...WINDOW_CASES].filter((name) => !seen.has(name)),
+    [
+      ...WEBHOOK_CASES,
+      ...ASSIGNMENT_CASES,
+      ...WINDOW_CASES,
+      "confirmations repeated with another amount",
+    ].filter((name) => !seen.has(name)),
     "never happened",
   ).toEqual([]);
 });

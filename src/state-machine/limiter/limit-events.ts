@@ -58,7 +58,7 @@ export function classifyCall(
     if (event?.hasPeriod !== hasPeriods || event.state === "free") continue;
     const record = event.event?.record;
     if (!isReservation && record !== undefined && record.requested !== limit.cost)
-      return { refusal: otherAmount(record), position: charges.indexOf(charge) };
+      return { refusal: otherAmount(record.requested), position: charges.indexOf(charge) };
     if (isReservation || event.state === "recorded") call = "duplicate";
     else if (call === "new") call = "settlement";
   }

@@ -113,6 +113,8 @@ describe("random histories of usage events", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= 60; seed++) expectAgreement(seed, eventHistory(seed), reached);
     for (let seed = 61; seed <= 120; seed++) expectAgreement(seed, eventHistory(seed, 40, 6), reached);
+    for (let seed = 121; seed <= 160; seed++)
+      expectAgreement(seed, withBudgets(eventHistory(seed, 40, 6), seed), reached);
     expect(
       ADD_EVENT_CASES.filter((name) => !reached.has(name)),
       "never happened",

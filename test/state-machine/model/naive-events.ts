@@ -23,6 +23,7 @@ export const ADD_EVENT_CASES = [
   "batches with two amounts for one ID",
   "holds made permanent by once",
   "holds of events confirmed",
+  "confirmations repeated with another amount",
 ] as const;
 
 export const LIMIT_EVENT_CASES = [
