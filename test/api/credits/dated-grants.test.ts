@@ -197,9 +197,10 @@ describe("a grant that arrives after its expiry on 15 January", () => {
   });
 });
 
+const inDays = (days: number, errorMs = 0): string =>
+  new Date(api.service.time + days * DAY_MS + errorMs).toISOString();
+
 describe("a grant that expires 90 days from now, and is sent again a day later", () => {
-  const inDays = (days: number, errorMs = 0): string =>
-    new Date(api.service.time + days * DAY_MS + errorMs).toISOString();
   let first: Fields;
   beforeEach(async () => {
     api = await CreditBench.start();
@@ -217,8 +218,8 @@ describe("a grant that expires 90 days from now, and is sent again a day later",
     );
   });
 
-  it("is refused with an asOf, and the remedy that the refusal names works", async () => {
-    const asOf = inDays(-1);
+  it("is refused with another asOf, and the remedy that the refusal names works", async () => {
+    const asOf = inDays(0);
     const response = await api.send("PUT", PATH, { amount: 500, asOf, expires: inDays(90) });
     const { detail } = (await response.json()) as Fields;
     expect(detail).toBeMessage("grant with another expiry", String(first["expiresAt"]));
@@ -231,5 +232,90 @@ describe("a grant that expires 90 days from now, and is sent again a day later",
     const response = await api.send("PUT", PATH, { amount: 501, expires: inDays(90) });
     const { detail } = (await response.json()) as Fields;
     expect(detail).toBeMessage(`grant with another amount in version ${version}`, 500);
+  });
+});
+
+describe("a top-up with an asOf of an hour ago, which expires 90 days from now", () => {
+  const HOUR_MS = 3_600_000;
+  let asOf: string;
+  let expiresAt: number;
+  const repeatLater = async (laterMs: number, more: object = {}): Promise<number> => {
+    const expires = new Date(expiresAt + laterMs).toISOString();
+    return (await api.send("PUT", PATH, { amount: 500, asOf, expires, ...more })).status;
+  };
+  beforeEach(async () => {
+    api = await CreditBench.start();
+    asOf = inDays(0, -HOUR_MS);
+    expiresAt = Date.parse(inDays(90));
+    await grant({ asOf, expires: inDays(90) });
+    await api.passTo(inDays(1));
+  });
+
+  it.for([0, 100])("is a repeat when it arrives again, after a day and %i more", async (days) => {
+    await api.passTo(inDays(days));
+    const [stored] = await api.grants();
+    expect(await grant({ asOf, expires: inDays(90) })).toEqual({ ...stored, changed: false });
+    expect(await api.grants()).toEqual([stored]);
+  });
+
+  it.for([
+    [-1, 409],
+    [1, 200],
+    [DAY_MS + HOUR_MS + 60_000, 200],
+    [DAY_MS + HOUR_MS + 60_001, 409],
+  ] as const)(
+    "gets, a day later and with an expiry that is %i ms later, the status %i",
+    async ([ms, status]) => {
+      expect(await repeatLater(ms)).toBe(status);
+    },
+  );
+
+  it.for([-1, 60_001])("is refused if its asOf differs by %i ms", async (ms) => {
+    expect(await repeatLater(DAY_MS, { asOf: new Date(Date.parse(asOf) + ms).toISOString() })).toBe(409);
+  });
+});
+
+it("a top-up whose asOf and expiry come from a clock that is 2 s ahead is a repeat when it arrives again", async () => {
+  api = await CreditBench.start();
+  const asOf = inDays(0, 2_000);
+  const first = await grant({ asOf, expires: inDays(90, 2_000) });
+  await api.passTo(inDays(1));
+  expect(await grant({ asOf, expires: inDays(90, 2_050) })).toEqual({ ...first, changed: false });
+});
+
+describe("the ID of a grant of 30 s", () => {
+  let first: Fields;
+  const buyAgain = (more: object = {}): Promise<Response> =>
+    api.send("PUT", PATH, { amount: 500, expires: inDays(0, 30_000), ...more });
+  beforeEach(async () => {
+    api = await CreditBench.start();
+    first = await grant({ expires: inDays(0, 30_000) });
+  });
+
+  it("takes a newly computed expiry as a repeat until the grant expires", async () => {
+    await api.passTo(inDays(0, 29_999));
+    expect((await buyAgain()).status).toBe(200);
+  });
+
+  it.for([false, true])("is refused for a purchase at its expiry (with asOf: %s)", async (isDated) => {
+    await api.passTo(inDays(0, 30_000));
+    const response = await buyAgain(isDated ? { asOf: inDays(0) } : {});
+    const { code, detail } = (await response.json()) as Fields;
+    expect(code).toBe("GRANT_CONFLICT");
+    expect(detail).toBeMessage("grant that has expired", String(first["expiresAt"]));
+  });
+
+  it("is refused for a new purchase after the expiry of a grant that was spent", async () => {
+    await use(10_000, inDays(0));
+    await api.passTo(inDays(1));
+    expect(await api.grants()).toMatchObject([{ state: "spent" }]);
+    expect((await buyAgain()).status).toBe(409);
+  });
+
+  it("takes the same timestamp or a duration as a repeat after the expiry, with any asOf", async () => {
+    await api.passTo(inDays(1));
+    for (const asOf of [undefined, inDays(0)])
+      for (const expires of [first["expiresAt"], "30s"])
+        expect(await grant({ asOf, expires })).toMatchObject({ state: "expired", changed: false });
   });
 });
