@@ -131,6 +131,7 @@ export class LimitClients {
   #operate(): void {
     const { prng } = this.#options;
     const missing = this.#policies.find(([name]) => !this.#created.has(name));
+    if (missing && this.#options.profile.restoresOverrides) this.#restoreOverride(...missing);
     const change = missing ? putPolicy(missing[0], this.#rules.policy(missing[1])) : this.#change();
     const operation = withBlocks(prng, this.#rules.extend(this.#withAddresses(change)));
     const command: Command = prng.chance(0.2)
@@ -145,6 +146,16 @@ export class LimitClients {
       else if (this.#created.delete(name)) this.#chooseNextKind(name);
     });
     this.#later(missing ? 2 * PAUSE_MS : OPERATOR_PAUSE_MS, () => this.#operate());
+  }
+
+  /** Races with the creation of the policy. */
+  #restoreOverride(name: string, shape: Shape): void {
+    if (shape.unit === undefined) return;
+    const restored = {
+      ...putOverride(name, this.#subject(), this.#rules.override(shape)),
+      deletedUnit: shape.unit,
+    };
+    this.write({ operation: this.#withAddresses(restored) }, () => undefined);
   }
 
   #chooseNextKind(name: string): void {

@@ -119,6 +119,8 @@ export interface Profile {
   readonly limiters: number;
   /** Whether some of their subjects are addresses with a port. */
   readonly hasPorts: boolean;
+  /** Whether the operator restores overrides before it creates a deleted policy again. */
+  readonly restoresOverrides: boolean;
   /** The number of clients that reserve and record usage while a job writes invoices (usage-clients.ts). */
   readonly billers: number;
   /** With `billers`, some voids take back what their grants have paid. */
@@ -228,6 +230,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     revokeEveryMs: 0,
     limiters: 0,
     hasPorts: false,
+    restoresOverrides: false,
     billers: 0,
     rebills: false,
     safeDefaults: false,
@@ -396,6 +399,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
     ...cluster,
     limiters,
     hasPorts,
+    restoresOverrides: seed > HUNTING_SEEDS,
     billers: hasInvoices ? 3 : 0,
     upgradeMs,
     rebills: seed > HUNTING_SEEDS,

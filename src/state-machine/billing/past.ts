@@ -63,12 +63,15 @@ export function afterClockReset(policy: Policy, reset: Milestone): Policy {
   });
 }
 
+/** If the clock was reset while the policy was deleted, the policy's timestamps are still in the future. */
+export function afterMissedReset(deleted: Policy, now: Milestone): Policy {
+  const { maxChangedAt, removedUntil } = readPast(deleted);
+  return Math.max(maxChangedAt, removedUntil) > now.time ? afterClockReset(deleted, now) : deleted;
+}
+
 export function afterAdoption(deleted: Policy, adoption: Milestone): Policy {
-  const { maxChangedAt, removedUntil, adoptions } = readPast(deleted);
-  // If the clock was reset while the policy was deleted, the policy's timestamps are still in the future.
-  const hasMissedReset = Math.max(maxChangedAt, removedUntil) > adoption.time;
-  return withPast(hasMissedReset ? afterClockReset(deleted, adoption) : deleted, adoption.time, {
-    adoptions: [...adoptions, adoption].slice(-MILESTONES_MAX),
+  return withPast(deleted, adoption.time, {
+    adoptions: [...readPast(deleted).adoptions, adoption].slice(-MILESTONES_MAX),
   });
 }
 

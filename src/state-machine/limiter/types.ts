@@ -60,7 +60,7 @@ export interface Closing extends Pick<PolicySettings, "lateMs" | "keepMs"> {
 
 export interface Policy {
   readonly name: string;
-  /** The serial of the policy's creation. It tells the policy from a deleted one of the same name. */
+  /** The serial of the policy's creation, or of the beginning of its adoption. It tells the policy from a deleted one of the same name. */
   readonly id: number;
   readonly settings: PolicySettings;
   /** Oldest first. The first calendar also applies to all earlier times. */

@@ -35,6 +35,8 @@ it("the page gets back counters, a policy and a stock, and the cluster keeps its
   await client.policies.override("tokens", "acme", { max: 200 });
   await client.grants.put("tokens", "acme", "order-1", { amount: 20 });
   await client.usage.record({ policy: "tokens", subject: "acme", event: "e1", by: 230 });
+  await client.policies.override("tokens", "globex", { max: 30 });
+  await client.usage.record({ policy: "tokens", subject: "globex", event: "e1", by: 100 });
   const readBilling = async (from: RaftallyClient) => [
     await from.policies.get("tokens"),
     (await from.usage.page({ policy: "tokens" })).usage,

@@ -71,6 +71,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   revokeEveryMs: { revokeEveryMs: 0 },
   limiters: { limiters: 0 },
   hasPorts: { hasPorts: false },
+  restoresOverrides: { restoresOverrides: false },
   billers: { billers: 0 },
   rebills: { rebills: false },
   safeDefaults: { safeDefaults: false },

@@ -1,7 +1,7 @@
 /** Shorthand for the operations of the limiter, and seeded histories of them. */
 
 import * as fc from "fast-check";
-import { INT64_MAX, INT64_MIN, Prng } from "../../../src/base/index.ts";
+import { INT64_MAX, INT64_MIN, NEWEST_VERSION, Prng } from "../../../src/base/index.ts";
 import {
   resolveEventPeriods,
   resolvePeriods,
@@ -24,6 +24,7 @@ import {
   type PolicySettings,
   type PutOverride,
   type PutPolicy,
+  payloadFormat,
   perOf,
   type RulePatch,
   runQuery,
@@ -220,6 +221,8 @@ class HistoryMaker {
   readonly #hasEvents: boolean;
   readonly #hasAddresses: boolean;
   #format: 4 | 5 | 6 = 4;
+  /** Whether the history often deletes a policy and restores its overrides, in the newest format. */
+  #hasRestores = false;
 
   constructor(seed: number, hasEvents: boolean, hasAddresses: boolean = false) {
     this.#hasAddresses = hasAddresses;
@@ -227,6 +230,11 @@ class HistoryMaker {
     this.#hasEvents = hasEvents;
     this.#rules = new RuleDrawer(this.#prng);
     this.#shapes = { a: this.#prng.pick(hasEvents ? EVENT_SHAPES : SHAPES), b: this.#prng.pick(SHAPES) };
+  }
+
+  withRestores(): this {
+    this.#hasRestores = true;
+    return this;
   }
 
   make(entries: number, upgradeAt: number, format: 5 | 6 = 5): (Payload & { items: Item[] })[] {
@@ -247,7 +255,7 @@ class HistoryMaker {
   #apply(commands: readonly Command[], resetTo?: number): Payload & { items: Item[] } {
     const items = commands.map((one): Item => ({ kind: "command", command: one }));
     const payload = {
-      format: this.#format,
+      format: this.#hasRestores ? payloadFormat(NEWEST_VERSION) : this.#format,
       elapsed: 1,
       time: this.#time,
       items,
@@ -328,6 +336,11 @@ class HistoryMaker {
     }
     const answer = runQuery(this.#table, { kind: "rules", subjects: [{ policy: "a" }] });
     const isDeleted = answer.kind === "rules" && answer.rules[0]?.policy === undefined;
+    if (this.#hasRestores && shape.unit !== undefined && prng.chance(0.5)) {
+      const restored = putOverride("a", this.#subject(), this.#rules.override(shape));
+      if (isDeleted || prng.chance(0.05)) return { ...restored, deletedUnit: shape.unit };
+      if (prng.chance(0.15)) return putPolicy("a", undefined);
+    }
     const operation = isDeleted && dice < 0.6 ? putPolicy("a", this.#settings(shape)) : this.#operation();
     return operation.kind === "policy" || operation.kind === "override"
       ? this.#rules.extend(operation)
@@ -443,6 +456,11 @@ export function usageHistory(
   format: 5 | 6 = 5,
 ): readonly (Payload & { items: Item[] })[] {
   return new HistoryMaker(seed, true).make(entries, upgradeAt, format);
+}
+
+/** Like {@link limiterHistory} or {@link usageHistory}, with overrides that are restored in a deleted policy. */
+export function restoreHistory(seed: number, entries: number): readonly (Payload & { items: Item[] })[] {
+  return new HistoryMaker(seed, seed % 2 === 0, seed % 6 === 1).withRestores().make(entries, 0, 6);
 }
 
 /** Like {@link limiterHistory}, with policies for IP addresses. */

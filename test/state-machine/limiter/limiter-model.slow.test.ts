@@ -14,7 +14,7 @@ import { sized, slowCases } from "../../support/cases.ts";
 import { SMALL, WIDE, withRetries } from "../generators/commands.ts";
 import { erasureHistory, LEAVER, STAYER } from "../generators/erasure-history.ts";
 import { jobHistory } from "../generators/job-commands.ts";
-import { addressHistory, limiterHistory } from "../generators/limiter-commands.ts";
+import { addressHistory, limiterHistory, restoreHistory } from "../generators/limiter-commands.ts";
 import { DIRECT_SUBJECT, planHistory, SUBJECTS } from "../generators/plan-commands.ts";
 import { rebillHistory } from "../generators/rebill-commands.ts";
 import { safeDefaultHistory } from "../generators/safe-default-commands.ts";
@@ -25,7 +25,13 @@ import { applyBoth } from "../model/apply-both.ts";
 import { storedOrder } from "../model/expiry-order.ts";
 import { withBudgets } from "../model/expiry-trace.ts";
 import { ERASURE_CASES } from "../model/naive-erasure.ts";
-import { BLOCK_CASES, LEGACY_CASES, LIMITER_CASES, RARE_BLOCK_CASES } from "../model/naive-limiter.ts";
+import {
+  BLOCK_CASES,
+  LEGACY_CASES,
+  LIMITER_CASES,
+  RARE_BLOCK_CASES,
+  RESTORE_CASES,
+} from "../model/naive-limiter.ts";
 import { bareOutcomes, NaiveModel } from "../model/naive-model.ts";
 import {
   ASSIGNMENT_CASES,
@@ -196,6 +202,16 @@ describe("the limiter", () => {
     }
     expect(
       [...BLOCK_CASES, ...RARE_BLOCK_CASES].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("matches the reference model when overrides are restored in a deleted policy", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(60, 200); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), 0, restoreHistory);
+    expect(
+      RESTORE_CASES.filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });

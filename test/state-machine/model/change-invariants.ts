@@ -28,8 +28,10 @@ import {
   type Operation,
   type Outcome,
   type Payload,
+  type Policy,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
+import { hasAdoptionBegun } from "../../../src/state-machine/limiter/adoption.ts";
 import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
 import { OPERATION_KINDS } from "../../../src/state-machine/operations/all.ts";
 import { findOverrideAt } from "../../../src/state-machine/plans/plan-calendars.ts";
@@ -208,7 +210,7 @@ function readFacts(transaction: Transaction, operation: Operation): Facts | unde
   if (operation.kind === "assignment") return readAssignment(transaction, operation.subject);
   if (operation.kind !== "override" && operation.kind !== "grant") return undefined;
   const { subject } = operation;
-  const policy = rules.policy(operation.policy);
+  const policy = rules.policy(operation.policy) ?? findRestoring(workingSet, operation);
   if (policy === undefined) return { value: undefined };
   if (operation.kind === "grant")
     return {
@@ -217,6 +219,13 @@ function readFacts(transaction: Transaction, operation: Operation): Facts | unde
   const isLate = hasDueChange(transaction, subject);
   const value = normalize(rules.override(policy, subject)?.settings);
   return { value, others: listPeriodEnds(workingSet, subject), isLate };
+}
+
+/** The overrides of a deleted policy have ended, unless they are restored. */
+function findRestoring(workingSet: WorkingSet, operation: Operation): Policy | undefined {
+  if (operation.kind !== "override" || operation.deletedUnit === undefined) return undefined;
+  const deleted = workingSet.rows(RULES).deletedPolicy(operation.policy, operation.deletedUnit);
+  return deleted && hasAdoptionBegun(workingSet.rows(PERIODS), deleted) ? deleted : undefined;
 }
 
 function hasDueChange({ workingSet, totals }: Transaction, subject: string): boolean {

@@ -81,7 +81,7 @@ import {
 } from "./naive-events.ts";
 import { adoptedPeriod, type NaivePeriod, NaivePeriods, type PeriodCase } from "./naive-periods.ts";
 import { NaivePlans, type PlanCase } from "./naive-plans.ts";
-import { isConsistent, isResolved, MaxHistory, patched, WIDE_NETWORK } from "./naive-rules.ts";
+import { fitsPolicy, isConsistent, isResolved, MaxHistory, patched } from "./naive-rules.ts";
 import { type Calls, costAfter, spreadCounts, withCall } from "./naive-sliding.ts";
 import { slotAccount, stepSlots } from "./naive-slots.ts";
 
@@ -123,7 +123,11 @@ export const RARE_BLOCK_CASES = [
   "slots turned into seats",
 ] as const;
 
+/** These rules need payload format 12. */
+export const RESTORE_CASES = ["restored overrides adopted"] as const;
+
 export type LimiterCase =
+  | (typeof RESTORE_CASES)[number]
   | (typeof LIMITER_CASES)[number]
   | (typeof LEGACY_CASES)[number]
   | (typeof BLOCK_CASES | typeof RARE_BLOCK_CASES)[number]
@@ -145,6 +149,12 @@ export function isLimiterOperation(operation: Operation): operation is LimiterOp
     "erase",
     "applyExpiry",
   ].includes(operation.kind);
+}
+
+interface DeletedPolicy extends Policy {
+  readonly deletedAt: number;
+  /** When it last got an override back. */
+  readonly restoredAt?: number | undefined;
 }
 
 type PolicyRule = Rule & Pick<PolicySettings, "lateMs" | "maxOverage"> & { readonly closedUpTo?: number };
@@ -220,7 +230,7 @@ export class NaiveLimiter {
   /** Including those that the product has removed. */
   readonly notices: Notice[] = [];
   /** The policies that a new one can adopt. */
-  readonly deleted: Map<string, Policy & { readonly deletedAt: number }> = new Map();
+  readonly deleted: Map<string, DeletedPolicy> = new Map();
   /** When the timers of the periods that no policy has adopted are removed. */
   readonly orphanedTimers: { readonly key: string; readonly at: number }[] = [];
   readonly erasure: NaiveErasure;
@@ -540,7 +550,11 @@ export class NaiveLimiter {
       if (this.isLegacy || before?.settings.unit === undefined) return result;
       before.history.endOverrides(this.#now);
       before.periods.endLegacy(this.#now);
-      this.deleted.set(`${name} ${before.settings.unit}`, { ...before, deletedAt: this.#now });
+      this.deleted.set(`${name} ${before.settings.unit}`, {
+        ...before,
+        deletedAt: this.#now,
+        restoredAt: undefined,
+      });
       return result;
     }
     if (!isConsistent(settings)) return "POLICY_CONFLICT";
@@ -608,15 +622,12 @@ export class NaiveLimiter {
     this.deleted.delete(`${name} ${settings.unit}`);
     if ((adopts || deleted?.periods.hasExpiredCounters) && deleted !== undefined) {
       this.#note("deleted policies adopted");
-      if (deleted.deletedAt > this.#now) this.#backdate(deleted, this.#now);
-      const serial = this.#changes + 1;
-      const forgotten = deleted.changes
+      this.#note("restored overrides adopted", deleted.restoredAt !== undefined);
+      const adopted = this.#endOverrides(this.#catchUpReset(deleted));
+      const forgotten = adopted.changes
         .filter(({ subject }) => subject === undefined)
         .slice(0, 1 - CALENDARS_MAX);
-      const changes = deleted.changes.filter((change) => !forgotten.includes(change));
-      for (const [subject, { zone, anchor }] of new Map(changes.map((one) => [one.subject, one])))
-        if (subject !== undefined && (zone ?? anchor)) changes.push({ subject, serial, since: this.#now });
-      return { ...deleted, overrides: new Map(), assigned: new Map(), changes, resetSerial: serial };
+      return { ...adopted, changes: adopted.changes.filter((change) => !forgotten.includes(change)) };
     }
     for (const { key, sweepAt: at } of deleted?.periods.stored ?? []) this.orphanedTimers.push({ key, at });
     const periods = new NaivePeriods(settings.unit ?? "day", this.#counter.bind(this), this.#note.bind(this));
@@ -648,10 +659,48 @@ export class NaiveLimiter {
     return { settings, ...rules, closedUpTo: 0, kept: [], periods, history, credits };
   }
 
+  /** A clock reset does not reach a deleted policy. */
+  #catchUpReset(deleted: DeletedPolicy): DeletedPolicy {
+    if ((deleted.restoredAt ?? deleted.deletedAt) <= this.#now) return deleted;
+    this.#backdate(deleted, this.#now);
+    return { ...deleted, deletedAt: Math.min(deleted.deletedAt, this.#now), resetSerial: this.#changes + 1 };
+  }
+
+  /** Keeps only the restored overrides. */
+  #endOverrides(deleted: DeletedPolicy): DeletedPolicy {
+    if (deleted.restoredAt !== undefined) return deleted;
+    const serial = this.#changes + 1;
+    const changes = [...deleted.changes];
+    for (const [subject, { zone, anchor }] of new Map(changes.map((one) => [one.subject, one])))
+      if (subject !== undefined && (zone ?? anchor)) changes.push({ subject, serial, since: this.#now });
+    return { ...deleted, overrides: new Map(), assigned: new Map(), changes, resetSerial: serial };
+  }
+
+  /** The generators restore only whole overrides. */
+  #restoreOverride(operation: PutOverride): RuleResult | RefusalCode {
+    const { subject, settings: after } = operation;
+    const id = `${operation.policy} ${operation.deletedUnit}`;
+    const deleted = this.deleted.get(id);
+    if (deleted === undefined) return "POLICY_NOT_FOUND";
+    if (!isResolved(deleted.settings, operation)) return "POLICY_CHANGED";
+    if (!fitsPolicy(deleted.settings, subject, after)) return "POLICY_CONFLICT";
+    const policy = this.#endOverrides(this.#catchUpReset(deleted));
+    const { overrides, changes, history, deletedAt: since } = policy;
+    const result = { before: overrides.get(subject), after, overrides: overrides.size, startsPeriod: false };
+    const calendar = { subject, zone: after?.zone, anchor: after?.anchor, serial: this.#changes + 1, since };
+    if (!recordCalendar(changes, calendar)) return "POLICY_CONFLICT";
+    this.#changes++;
+    if (after === undefined) overrides.delete(subject);
+    else overrides.set(subject, after);
+    history.record({ subject, max: after?.max, since });
+    this.deleted.set(id, { ...policy, restoredAt: this.#now });
+    return result;
+  }
+
   #putOverride(operation: PutOverride): RuleResult | RefusalCode {
     const { subject, patch, newPeriod, resolved } = operation;
     const policy = this.policies.get(operation.policy);
-    if (policy === undefined) return "POLICY_NOT_FOUND";
+    if (policy === undefined) return this.#restoreOverride(operation);
     if (!isResolved(policy.settings, operation)) return "POLICY_CHANGED";
     const [before, overrides] = [policy.overrides.get(subject), policy.overrides.size];
     const startsPeriod = newPeriod !== undefined;
@@ -666,9 +715,8 @@ export class NaiveLimiter {
     const isAligned = this.#assignments.isAligned(subject, resolved);
     const running = before?.anchor ?? assigned?.anchor ?? policy.settings.anchor ?? given?.anchor;
     const after = given && isAligned ? { ...given, anchor: running } : given;
-    if (after && policy.settings.subjects === "ip" && subject === WIDE_NETWORK) return "POLICY_CONFLICT";
-    const { burst, zone, anchor, max } = after ?? {};
-    if (!isConsistent({ ...policy.settings, burst, zone, anchor })) return "POLICY_CONFLICT";
+    if (!fitsPolicy(policy.settings, subject, after)) return "POLICY_CONFLICT";
+    const { zone, anchor, max } = after ?? {};
     const calendar = { zone: zone ?? assigned?.zone, anchor: anchor ?? assigned?.anchor };
     if (!this.#record(changes, subject, calendar)) return "POLICY_CONFLICT";
     policy.changes.splice(0, NEVER, ...changes);

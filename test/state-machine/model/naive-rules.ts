@@ -1,6 +1,6 @@
 /** Patches of rules, and the history of `max`, in the naive model. */
 
-import type { PolicySettings, RulePatch } from "../../../src/state-machine/index.ts";
+import type { OverrideSettings, PolicySettings, RulePatch } from "../../../src/state-machine/index.ts";
 import { most } from "./naive-account.ts";
 import type { NaivePlans } from "./naive-plans.ts";
 
@@ -38,6 +38,12 @@ export function isConsistent({
   if (anchor !== undefined && !["week", "month", "year"].includes(unit ?? "")) return false;
   if (unit === undefined) return (zone ?? keepMs ?? lateMs ?? notifyAt) === undefined;
   return keepMs === undefined || keepMs > (lateMs ?? 0);
+}
+
+export function fitsPolicy(settings: PolicySettings, subject: string, override?: OverrideSettings): boolean {
+  if (override && settings.subjects === "ip" && subject === WIDE_NETWORK) return false;
+  const { burst, zone, anchor } = override ?? {};
+  return isConsistent({ ...settings, burst, zone, anchor });
 }
 
 interface MaxChange {
