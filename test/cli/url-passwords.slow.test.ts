@@ -76,9 +76,11 @@ describe("the command line", () => {
     });
     const host = `127.0.0.1:${redis.port}`;
     expect((await raftally(["import", `redis://:a#b@c@${host}`, "--dry-run"])).error).toContain("%23");
-    const noCluster = ["--url", `http://${HOST}`, "--timeout", "1s"];
+    const noCluster = ["--url", `http://${HOST}`];
     for (const url of [`redis://:a%23b@c@${host}`, `redis://${host}?password=a%23b@c`])
-      expect(await raftally(["import", url, "--dry-run", ...noCluster])).toMatchObject({ exitCode: 0 });
+      expect(
+        await raftally(["import", url, "--dry-run", ...noCluster], { RAFTALLY_TIMEOUT: "2s" }),
+      ).toMatchObject({ exitCode: 0 });
   });
 
   it("hides a Redis password that the server echoes in an error", async (context) => {

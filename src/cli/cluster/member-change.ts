@@ -10,6 +10,7 @@ import {
   RaftallyClient,
   RaftallyError,
   Refused,
+  Unavailable,
 } from "../../client/index.ts";
 import {
   type ClientValues,
@@ -43,7 +44,13 @@ export class MemberSession {
     this.#terminal = terminal;
     this.#client = createClient(parsed.values);
     const report = (line: string): void => this.report(line);
-    this.change = new MemberChange({ calls: this.#client, timeoutMs: parsed.values.timeout, report });
+    const hasTimeout = parsed.source("timeout") !== "default";
+    this.change = new MemberChange({
+      calls: this.#client,
+      timeoutMs: parsed.values.timeout,
+      hasTimeout,
+      report,
+    });
   }
 
   report(line: string): void {
@@ -141,6 +148,8 @@ export interface ChangeOptions {
   readonly calls: ChangeCalls;
   /** The timeout for the whole change, including all retries and waits. */
   readonly timeoutMs: number;
+  /** Whether the user has set the timeout, and so wants to wait that long even for nodes that are down. */
+  readonly hasTimeout?: boolean;
   readonly report: (line: string) => void;
   readonly pollMs?: number;
 }
@@ -163,16 +172,18 @@ export class MemberChange {
   readonly #calls: ChangeCalls;
   readonly #deadline: number;
   readonly #timeoutMs: number;
+  readonly #hasTimeout: boolean;
   readonly #report: (line: string) => void;
   readonly #pollMs: number;
   #last = "";
   /** True once this command has changed the membership. After that, no error may claim that nothing has changed. */
   #hasChanged = false;
 
-  constructor({ calls, timeoutMs, report, pollMs = POLL_MS }: ChangeOptions) {
+  constructor({ calls, timeoutMs, hasTimeout = false, report, pollMs = POLL_MS }: ChangeOptions) {
     this.#calls = calls;
     this.#deadline = performance.now() + timeoutMs;
     this.#timeoutMs = timeoutMs;
+    this.#hasTimeout = hasTimeout;
     this.#report = report;
     this.#pollMs = pollMs;
   }
@@ -203,12 +214,16 @@ export class MemberChange {
 
   async #sendWithRetry<T>(send: (wait: CallOptions) => Promise<T>): Promise<T> {
     try {
-      return await send({ timeoutMs: CONTACT_MS });
+      return await send({ timeoutMs: Math.min(CONTACT_MS, this.#timeoutMs) });
     } catch (error) {
-      if (!(error instanceof RaftallyError) || !hasTimedOut(error) || this.#isPastDeadline()) throw error;
+      if (!(error instanceof RaftallyError) || !this.#mayWait(error) || this.#isPastDeadline()) throw error;
       this.#reportOnce(`waiting: ${error.message}`);
-      return await send({ timeoutMs: Math.max(CONTACT_MS, this.#leftMs) });
+      return await send({ timeoutMs: this.#leftMs });
     }
+  }
+
+  #mayWait(error: RaftallyError): boolean {
+    return hasTimedOut(error) || (this.#hasTimeout && error instanceof Unavailable);
   }
 
   /**
@@ -240,7 +255,7 @@ export class MemberChange {
         const members = await this.#fetchMembers();
         if (members !== undefined && done(members)) return members;
         // If no node can be reached and no request timed out, the URL was probably mistyped. Do not retry for minutes.
-        const isUnreachable = members === undefined && !hasTimedOut(error);
+        const isUnreachable = members === undefined && !this.#mayWait(error);
         isUnknown ||= error instanceof OutcomeUnknown;
         if (error instanceof Refused || isUnreachable || this.#isPastDeadline())
           throw isUnknown ? asUnknown(error) : error;

@@ -40,15 +40,19 @@ export async function withFurtherDoubts(
   action: (run: Run) => Promise<number>,
 ): Promise<ImportError> {
   const doubts = [first];
+  // A cluster that is down must not delay the refusal, so these runs do not wait for it.
   const silent = { ...terminal, error: () => undefined };
   for (let [error, values] = [first, given]; Object.keys(assume(error, values)).length > 0;) {
     values = { ...values, ...assume(error, values), dryRun: true, skipBadRows: true };
-    const next = await action({ source: source.as(values.encoding), values, terminal: silent }).catch(
-      (failure) => {
-        if (failure instanceof ImportError || failure instanceof RaftallyError) return failure;
-        throw failure;
-      },
-    );
+    const next = await action({
+      source: source.as(values.encoding),
+      values,
+      terminal: silent,
+      hasTimeout: false,
+    }).catch((failure) => {
+      if (failure instanceof ImportError || failure instanceof RaftallyError) return failure;
+      throw failure;
+    });
     // Any other error may only follow from a wrong assumption.
     if (!(next instanceof ImportError) || !optionOf(next)) break;
     if (doubts.some((doubt) => optionOf(doubt) === optionOf(next))) break;

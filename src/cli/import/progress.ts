@@ -22,6 +22,10 @@ export class Progress {
   }
 
   end(): void {
-    if (this.#shownMs > 0) process.stderr.write("\r\u001b[K");
+    if (this.#shownMs > 0) clearProgress();
   }
+}
+
+export function clearProgress(): void {
+  if (process.stderr.isTTY === true) process.stderr.write("\r\u001b[K");
 }

@@ -43,6 +43,8 @@ export async function withRedis<T>(
       !hostname.includes(":") && { tls: { servername: hostname } }),
     lazyConnect: true,
     connectTimeout: timeoutMs,
+    // A frozen server, or a proxy without one behind it, accepts the connection and then sends nothing.
+    socketTimeout: timeoutMs,
     // The ready check prints a warning for users who may not run INFO. `sizeOnceLoaded` replaces it.
     enableReadyCheck: false,
     maxRetriesPerRequest: 1,

@@ -69,7 +69,7 @@ export async function importRedis(
       for (const line of describeSource(source, selection)) terminal.error(line);
       const run: Run = { source, selection, values, terminal, hasWritten: false };
       if (values.dryRun) return await preview(run);
-      const client = await reached(values);
+      const client = await reached({ values, terminal, hasTimeout: parsed.source("timeout") !== "default" });
       terminal.error("The import overwrites each counter whose value or TTL differs from Redis.");
       if (!values.yes && !(await agreed(terminal, url))) return EXIT.refused;
       return await copyAndDelete(run, client).catch((error: unknown) => {
@@ -86,7 +86,7 @@ export async function importRedis(
 async function preview(run: Run): Promise<number> {
   let outcome: Outcome;
   try {
-    outcome = await copy(run, await reached(run.values));
+    outcome = await copy(run, await reached({ ...run, hasTimeout: false }));
   } catch (error) {
     if (!(error instanceof RaftallyError)) throw error;
     run.terminal.error(

@@ -7,4 +7,6 @@ export interface Run {
   readonly source: Source;
   readonly values: Values;
   readonly terminal: Terminal;
+  /** Whether the user has set the timeout, and so wants to wait that long for a cluster that is down. */
+  readonly hasTimeout: boolean;
 }

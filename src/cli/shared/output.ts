@@ -12,6 +12,7 @@ import type { Screen, Terminal } from "./terminal.ts";
 export const CONSOLE: Terminal = {
   out: (line) => void process.stdout.write(`${line}\n`),
   error: (line) => void process.stderr.write(`${line}\n`),
+  exit: (code) => process.exit(code),
   nonBlocking: () => {
     const gap = (lines: number): string =>
       `raftally: ${lines} lines were dropped here because the output was not being read\n`;

@@ -5,6 +5,8 @@ export interface Terminal {
   error(line: string): void;
   /** Prompts the user. Returns undefined if the input is not interactive. */
   ask?(question: string): Promise<string | undefined>;
+  /** Ends the process, together with any work that the command has abandoned. */
+  exit?(code: number): never;
   /** Returns a terminal for long-running commands, which does not block when the reader of the output stalls. */
   nonBlocking?(): Terminal;
   /** Whether a non-blocking terminal has lost the reader of its output. */

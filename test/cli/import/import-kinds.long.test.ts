@@ -42,10 +42,13 @@ afterEach(async () => {
 type Content = string | Uint8Array;
 type Counters = Readonly<Record<string, number>>;
 
-async function run(content: Content, flags = "", name = "counts"): Promise<Ran> {
+async function run(content: Content, flags = "", name = "counts", environment = {}): Promise<Ran> {
   const file = join(directory.path, name);
   writeFileSync(file, content);
-  const ran = await raftally(["import", file, "--yes", "--url", url, ...flags.split(" ").filter(Boolean)]);
+  const ran = await raftally(
+    ["import", file, "--yes", "--url", url, ...flags.split(" ").filter(Boolean)],
+    environment,
+  );
   if (ran.exitCode === 0 && flags.includes("--add")) receipts += 1;
   return ran;
 }
@@ -603,7 +606,9 @@ describe("raftally import --skip-bad-rows", () => {
       ++writes === 1
         ? await write(command)
         : { kind: "failed", code: "NO_LEADER", detail: "none", retryAfterMs: 10 };
-    expect(await run(content, "--skip-bad-rows --timeout 1s")).toMatchObject({ exitCode: 1 });
+    expect(await run(content, "--skip-bad-rows", "counts", { RAFTALLY_TIMEOUT: "1s" })).toMatchObject({
+      exitCode: 1,
+    });
     service.write = write;
     await run(content, "--skip-bad-rows --no-expiry");
     expect(service.counter("a")?.value).toBe(1n);
@@ -775,7 +780,9 @@ describe("the expiry of an imported row", () => {
       ++writes === 1
         ? await write(command)
         : { kind: "failed", code: "NO_LEADER", detail: "none", retryAfterMs: 10 };
-    expect((await run(content, "--add --timeout 1s")).error).toContain("The import is incomplete.");
+    expect((await run(content, "--add", "counts", { RAFTALLY_TIMEOUT: "1s" })).error).toContain(
+      "The import is incomplete.",
+    );
     service.write = write;
     vi.setSystemTime(NOW + 60_000);
     expect((await run(content, "--add")).error).toContain("already processed 998 rows");

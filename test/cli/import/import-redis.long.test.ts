@@ -151,8 +151,13 @@ async function migration(context: TestContext): Promise<Migration> {
     client,
     run: (from, flags = "--yes", answer = undefined) => {
       const source = from.replace("HOST", `127.0.0.1:${server.port}`);
-      const cluster = flags.includes("--url") ? [] : ["--url", url];
-      return raftally(["import", source, ...cluster, ...flags.split(" ")], {}, answer);
+      const hasUrl = flags.includes("--url");
+      const cluster = hasUrl ? [] : ["--url", url];
+      return raftally(
+        ["import", source, ...cluster, ...flags.split(" ")],
+        hasUrl ? { RAFTALLY_TIMEOUT: "2s" } : {},
+        answer,
+      );
     },
     counters: async () => {
       const all = await Array.fromAsync(client.counters({ limit: 1_000 }));
@@ -429,7 +434,7 @@ describe("a Redis import with --dry-run", () => {
   it("succeeds if the cluster is unreachable, counts the Redis keys, and says that it compared nothing", async (context) => {
     const { redis, run } = await migration(context);
     await redis.mset("v:a", 1, "other", 2);
-    const noCluster = `--url http://127.0.0.1:${await closingPort()} --timeout 1s`;
+    const noCluster = `--url http://127.0.0.1:${await closingPort()}`;
     expect(await run(REDIS, `--dry-run --match v:* ${noCluster}`)).toMatchObject({
       exitCode: 0,
       out: expect.toBeMessage("redis: dry run without a cluster", "1 integer"),

@@ -18,9 +18,9 @@ beforeEach(async () => {
 const costs = (...rows: readonly string[]): string =>
   `customer,date,amount\n${rows.map((row) => `acme,2030-01-${row}`).join("\n")}`;
 
-it("a rounded number is the nearest whole one, a half goes away from zero, and the difference is exact", () => {
+it("a rounded number is the nearest whole one, a half goes away from zero, and the difference is exact", async () => {
   const digits = fc.oneof(fc.bigInt(-(10n ** 30n), 10n ** 30n), fc.bigInt(-999n, 999n));
-  fc.assert(
+  await fc.assert(
     fc.property(
       digits,
       fc.integer({ min: 1, max: 30 }),

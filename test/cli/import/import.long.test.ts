@@ -24,10 +24,21 @@ afterEach(async () => {
   directory.remove();
 });
 
-async function imported(content: string | Uint8Array, ...flags: readonly string[]): Promise<Ran> {
+function imported(content: string | Uint8Array, ...flags: readonly string[]): Promise<Ran> {
+  return importWith({}, content, flags);
+}
+
+async function importWith(
+  environment: Readonly<Record<string, string>>,
+  content: string | Uint8Array,
+  flags: readonly string[],
+): Promise<Ran> {
   const file = join(directory.path, "counts");
   writeFileSync(file, content);
-  return await raftally(["import", file, "--yes", "--url", `http://127.0.0.1:${server.port}`, ...flags]);
+  return await raftally(
+    ["import", file, "--yes", "--url", `http://127.0.0.1:${server.port}`, ...flags],
+    environment,
+  );
 }
 
 function values(...keys: readonly string[]): unknown[] {
@@ -240,7 +251,7 @@ describe("an import", () => {
         ? result
         : { kind: "failed", code: "OUTCOME_UNKNOWN", detail: "the answer is lost", retryAfterMs: 10 };
     };
-    const ran = await imported(many, "--add", "--timeout", "1s");
+    const ran = await importWith({ RAFTALLY_TIMEOUT: "1s" }, many, ["--add"]);
     expect([ran.exitCode, ran.error]).toEqual([1, expect.stringContaining("The import is incomplete.")]);
     service.write = write;
     expect(await imported(many, "--add")).toMatchObject({ exitCode: 0, out: "2,500 rows imported" });
