@@ -104,6 +104,8 @@ export class OutcomeUnknown extends RaftallyError {
   readonly idempotencyKey: string | undefined;
   /** Set for a write in a session. Pass it as the option `place` to repeat the write safely and learn its outcome. */
   readonly place: Place | undefined;
+  /** For a call that takes several requests: the error that has stopped it after a part of its changes, such as SUBJECT_ACTIVE. */
+  readonly stoppedBy: FailureCode | undefined;
 
   constructor(
     idempotencyKey: string | undefined,
@@ -111,9 +113,11 @@ export class OutcomeUnknown extends RaftallyError {
     attempts: readonly Attempt[],
     cause?: unknown,
     place?: Place,
+    stoppedBy?: FailureCode,
   ) {
     super("OUTCOME_UNKNOWN", detail, attempts, cause);
     this.idempotencyKey = idempotencyKey;
     this.place = place;
+    this.stoppedBy = stoppedBy;
   }
 }

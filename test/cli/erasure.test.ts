@@ -83,6 +83,35 @@ describe("raftally erase", () => {
     expect(await listKeys()).toEqual(["tokens:acme:2030-03", "tokens:acme:2030-05"]);
   });
 
+  it("reports a subject that is used between two requests as partly erased, and continues", async () => {
+    await cluster.client.policies.put("api", { max: 1, window: "1d" });
+    await run("limit api acme");
+    let requests = 0;
+    cluster.intercept = async (line, send) => {
+      if (!isErasure(line) || !line.includes("acme")) return send();
+      if (++requests === 1) return inOneStep(send);
+      await record("acme");
+      return send();
+    };
+    const { exitCode, out } = await run(`erase acme globex ${INVOICED} --yes --json`);
+    expect([exitCode, ...parseLines(out.split("\n").sort().join("\n"))]).toMatchObject([
+      3,
+      { subject: "acme", status: "partial" },
+      { subject: "globex", status: "erased" },
+    ]);
+    expect(await listKeys()).toEqual(["tokens:acme:2030-03", "tokens:acme:2030-05"]);
+  });
+
+  it("exits with 3 if a subject is partly erased, even if another one has failed first", async () => {
+    cluster.intercept = async (line, send) => {
+      if (!isErasure(line)) return send();
+      if (line.includes("acme")) return refusal("NOT_ALLOWED");
+      await setImmediate();
+      return refusal("OUTCOME_UNKNOWN", { "retry-after": "3600" });
+    };
+    expect((await run(`erase acme globex ${INVOICED} --yes`)).exitCode).toBe(3);
+  });
+
   it("shows progress, and names the members that did not respond", async () => {
     await cluster.client.policies.put("api", { max: 1, window: "1d" });
     await run("limit api acme");

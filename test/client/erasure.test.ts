@@ -83,6 +83,31 @@ describe("subjects.erase", () => {
     expect(await failure(client.subjects.erase("acme", FORCE))).toBeInstanceOf(OutcomeUnknown);
   });
 
+  it.each(["SUBJECT_ACTIVE", "NOT_ALLOWED", "QUERY_TOO_LARGE"] as const)(
+    "throws OutcomeUnknown for %s after a first request, even if its response was lost",
+    async (code) => {
+      for (const [subject, isLost] of [
+        ["acme", false],
+        ["acme2", true],
+      ] as const) {
+        cluster.intercept = async (_, send) => {
+          cluster.intercept = async () => refusal(code);
+          const response = await inOneStep(send);
+          return isLost ? Promise.reject(new TypeError("lost")) : response;
+        };
+        const error = await failure(client.subjects.erase(subject, FORCE));
+        expect(error).toMatchObject({ name: "OutcomeUnknown", outcome: "unknown", stoppedBy: code });
+      }
+    },
+  );
+
+  it("throws OutcomeUnknown if the node stops because the subject was used meanwhile", async () => {
+    cluster.intercept = async () =>
+      Response.json({ code: "SUBJECT_ACTIVE", outcome: "unknown" }, { status: 409 });
+    const error = await failure(client.subjects.erase("acme"));
+    expect(error).toMatchObject({ outcome: "unknown", stoppedBy: "SUBJECT_ACTIVE" });
+  });
+
   it("stops between two requests when the signal aborts", async () => {
     const stop = new AbortController();
     cluster.intercept = (_, send) => inOneStep(send);

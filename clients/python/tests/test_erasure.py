@@ -1,6 +1,7 @@
 """The methods that send requests until they are done."""
 
 from datetime import datetime, timezone
+from typing import Any
 
 import httpx
 import pytest
@@ -53,6 +54,25 @@ def test_an_outage_after_the_first_request_is_an_unknown_outcome(node: Node, nam
         connect(node, Script(outage)).erase_subject(name)
     with pytest.raises(OutcomeUnknown):
         connect(node, Script(pause, outage)).erase_subject(name)
+
+
+ACTIVE = respond(409, code="SUBJECT_ACTIVE", outcome="not-applied")
+
+
+@pytest.mark.parametrize(
+    "replies",
+    [
+        [pause, ACTIVE],
+        [pause, respond(403, code="NOT_ALLOWED", outcome="not-applied")],
+        [lose_response, ACTIVE],
+        [respond(409, code="SUBJECT_ACTIVE", outcome="unknown")],
+    ],
+)
+def test_a_refusal_after_a_possible_removal_is_an_unknown_outcome(
+    node: Node, name: str, replies: Any
+) -> None:
+    with pytest.raises(OutcomeUnknown):
+        connect(node, Script(*replies)).erase_subject(name)
 
 
 def test_a_short_timeout_leaves_the_node_time_to_work(node: Node, name: str) -> None:

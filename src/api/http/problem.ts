@@ -1,4 +1,4 @@
-import { ERRORS, type ErrorCode } from "../../base/index.ts";
+import { ERRORS, type ErrorCode, type ErrorOutcome } from "../../base/index.ts";
 import type { ResponseBody } from "../../node/schemas/index.ts";
 import { isExpiredPeriod } from "../../state-machine/index.ts";
 import { isRecordedId } from "../steps/refusal-text.ts";
@@ -8,6 +8,8 @@ import { textResponse } from "./text-response.ts";
 /** The details of one occurrence of an error. The fixed properties of each error code are in the table `ERRORS`. */
 interface ProblemDetails {
   readonly detail: string;
+  /** Replaces the code's usual outcome, for a request that has stopped after a part of its changes. */
+  readonly outcome?: ErrorOutcome;
   /** Wait this long before a retry. Also sent as `Retry-After`, in whole seconds. */
   readonly retryAfterMs?: number | undefined;
   /** For NO_LEADER: the cluster waits for `raftally resume`. */
@@ -39,7 +41,7 @@ interface LimitFields {
 
 /**
  * Thrown for an invalid request. The error is sent to the client as a problem document, and the request changes
- * nothing.
+ * nothing, unless its `outcome` is unknown.
  */
 export class ProblemError extends Error {
   override readonly name: string = "ProblemError";
@@ -93,7 +95,7 @@ export function problemText(
     detail: details.detail,
     instance: about.requestId,
     code,
-    outcome: info.outcome,
+    outcome: details.outcome ?? info.outcome,
     retryAfterMs: retryAfterMs(code, details),
     position: details.position,
     leader: details.leader,

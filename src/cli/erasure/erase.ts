@@ -1,7 +1,7 @@
 /** `raftally erase`: shows the data of each subject, asks for confirmation, and erases the subjects. */
 
 import { countOf } from "../../base/index.ts";
-import { type Erasure, Refused, type Subjects } from "../../client/index.ts";
+import { type Erasure, OutcomeUnknown, type Subjects } from "../../client/index.ts";
 import { confirmDeletion } from "../confirm.ts";
 import type { ERASE_OPTIONS } from "../lazy-options.ts";
 import {
@@ -12,11 +12,14 @@ import {
   printable,
   type Terminal,
 } from "../shared/index.ts";
-import { explainInterruption } from "./interruption.ts";
+import { explainInterruption, findStopCode } from "./interruption.ts";
 import { Pace } from "./pace.ts";
 
 /** A node stops counting a subject's counters and grants at this number. */
 const COUNTED_MAX = 200;
+
+const USED_MEANWHILE =
+  "The subject was used during the erasure. Stop its calls and repeat the command, or add --force.";
 
 type Values = ParsedBy<typeof ERASE_OPTIONS>["values"];
 
@@ -39,11 +42,12 @@ export function eraseSubjects(parsed: ParsedBy<typeof ERASE_OPTIONS>, terminal: 
       const what = `all data of ${countOf(erasable.size, "subject")}`;
       if (!(await confirmDeletion(terminal, what, "Nothing was erased."))) return EXIT.refused;
     }
-    const erased = dryRun
-      ? erasable.size
+    const { erased, hasPartial } = dryRun
+      ? { erased: erasable.size, hasPartial: false }
       : await eraseAll(subjects, erasable, { ...parsed.values, pace }, terminal);
     const total = `${erased.toLocaleString("en")} of ${countOf(names.size, "subject")}`;
     if (!json) terminal.error(dryRun ? `(dry run: ${total} would be erased)` : `(${total} erased)`);
+    if (hasPartial) return EXIT.unknown;
     return erased === names.size ? EXIT.done : EXIT.failed;
   });
 }
@@ -64,15 +68,16 @@ async function previewAll(
   });
 }
 
-/** Returns the number of erased subjects. */
+/** Returns the number of erased subjects, and whether another one may have lost a part of its data. */
 async function eraseAll(
   subjects: Subjects,
   erasable: ReadonlyMap<string, Erasure>,
   { force, invoicedTo, reason, json, pace }: Values & { readonly pace: Pace },
   terminal: Terminal,
-): Promise<number> {
+): Promise<{ readonly erased: number; readonly hasPartial: boolean }> {
   const missing = new Set<string>();
   const interrupted = new Set<string>();
+  const partial = new Set<string>();
   let erased = 0;
   const eraseOne = async ([subject, preview]: readonly [string, Erasure]): Promise<void> => {
     const name = printable(`"${subject}"`);
@@ -83,17 +88,25 @@ async function eraseAll(
       const isWhole = result.changed && !result.incomplete && !interrupted.has(name);
       const found = isWhole ? result : { ...preview, missing: result.missing };
       interrupted.delete(name);
+      partial.delete(name);
       for (const id of found.missing) missing.add(id);
       erased++;
       terminal.out(json ? JSON.stringify({ subject, status: "erased", ...found }) : `erased ${name}`);
     } catch (error) {
-      if (!(error instanceof Refused && error.code === "SUBJECT_ACTIVE")) {
+      if (error instanceof OutcomeUnknown) partial.add(name);
+      if (!(error instanceof Error) || findStopCode(error) !== "SUBJECT_ACTIVE") {
         interrupted.add(name);
         throw error;
       }
-      const detail = withFlags(error.message);
-      if (json) terminal.out(JSON.stringify({ subject, status: "active", ...preview, detail }));
-      else terminal.error(`${name} is still stored. ${printable(detail)}`);
+      interrupted.delete(name);
+      const isPartial = partial.has(name);
+      const detail = isPartial ? USED_MEANWHILE : withFlags(error.message);
+      const status = isPartial ? "partial" : "active";
+      if (json) terminal.out(JSON.stringify({ subject, status, ...preview, detail }));
+      else
+        terminal.error(
+          `${name} ${isPartial ? "may be partly erased" : "is still stored"}. ${printable(detail)}`,
+        );
     }
   };
   try {
@@ -102,7 +115,7 @@ async function eraseAll(
     const [first] = interrupted;
     const others = interrupted.size > 1 ? ` and ${countOf(interrupted.size - 1, "other subject")}` : "";
     const what = `The command stopped at ${first}${others}, whose data may be partly erased.`;
-    throw explainInterruption(what, error);
+    throw explainInterruption(what, error, partial.size > 0);
   } finally {
     if (!json && missing.size > 0)
       terminal.error(
@@ -110,7 +123,7 @@ async function eraseAll(
           "refusals in memory until it restarts, or until you repeat the command.",
       );
   }
-  return erased;
+  return { erased, hasPartial: partial.size > 0 };
 }
 
 /** The lines are not escaped for a terminal. */

@@ -3,7 +3,7 @@
  * for all its scans, so the rate grows with this number.
  */
 
-import { OutcomeUnknown, Unavailable } from "../../client/index.ts";
+import { findStopCode } from "./interruption.ts";
 
 const CONCURRENT_SUBJECTS = { min: 8, max: 256 } as const;
 /** The change with each finished subject. A round of quick subjects triples the number, and a slow round halves it. */
@@ -12,9 +12,7 @@ const GROWTH = { quick: 2, slow: -0.5 };
 const SLOW_MS = 5_000;
 
 function isRateLimited(error: unknown): boolean {
-  // After the first step of an erasure, the client wraps the refusal.
-  const cause = error instanceof OutcomeUnknown ? error.cause : error;
-  return cause instanceof Unavailable && cause.code === "TOO_MANY_REQUESTS";
+  return findStopCode(error) === "TOO_MANY_REQUESTS";
 }
 
 export class Pace {

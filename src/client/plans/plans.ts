@@ -178,8 +178,8 @@ export class Subjects {
 
   /**
    * Removes everything that the policies store about a subject. Needs the `customers` and `write` permissions for all keys.
-   * Any error can follow a partial erasure, and a repeat completes it.
    * @throws {Refused} SUBJECT_ACTIVE if, without `force`, a plan, live credit or usage that may be unbilled would be lost.
+   * @throws {OutcomeUnknown} for any error that may follow a partial erasure. A repeat completes the erasure.
    */
   async erase(subject: string, options: EraseOptions = {}): Promise<Erasure> {
     return eraseSubject(this.#steps(), subjectTarget(subject).path, options);

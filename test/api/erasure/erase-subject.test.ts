@@ -199,6 +199,18 @@ describe("an erasure without force", () => {
     expect(await api.refusal("DELETE", SUBJECT)).toBe("SUBJECT_ACTIVE");
     expect(await api.usage()).toMatchObject([{ subject: "acme", used: 5, limit: 5 }]);
   });
+
+  it("has an unknown outcome if the subject is used after another policy's data is gone", async () => {
+    const api = await CreditBench.start({ lateEvents: "3d" });
+    await api.put("api", { max: 5, window: "1h" });
+    await api.limit({ policy: "api", subject: "acme" });
+    await api.put("tokens/subjects/acme", { max: 5 });
+    beforeFirstStep(api, () => api.record("e", 5));
+    const response = await api.send("DELETE", SUBJECT);
+    expect(await response.json()).toMatchObject({ status: 409, code: "SUBJECT_ACTIVE", outcome: "unknown" });
+    expect(await api.ok("GET", "/v1/policies/api/subjects/acme")).toMatchObject({ used: 0 });
+    expect(await (await api.send("DELETE", SUBJECT)).json()).toMatchObject({ outcome: "not-applied" });
+  });
 });
 
 describe("an erasure", () => {
