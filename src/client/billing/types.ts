@@ -8,7 +8,7 @@ export interface UsageEvent {
   /** The name of a policy with `per`. An event only replaces its hold in a fixed window, and frees its slot in a concurrency limit. */
   readonly policy: string;
   readonly subject: string;
-  /** The amount that was used, 1 by default. A negative amount is a refund, and needs `at`. */
+  /** The amount that was used, 1 by default. A negative amount is a refund, and needs `at`. Give it the `label` of its event. */
   readonly by?: Int64;
   /** For a sliding window or a bucket: the reserved cost, above which `by` counts. An earlier event of the list must settle the ID. */
   readonly reserved?: Int64;

@@ -33,6 +33,14 @@ describe("a refund", () => {
     expect(await readInvoices(api)).toMatchObject([{ key: "tokens:globex:2030-01", overage: 0 }]);
   });
 
+  it("that is sent as the manual shows it lowers the invoice line of its event's label", async () => {
+    const api = await CreditBench.start({ lateEvents: "3d" });
+    const send = (event: string, at?: unknown) =>
+      api.ok("POST", "/v1/usage", parseBody(findBlock("docs/how-to/billing.md", `"event":"${event}"`), at));
+    await send("refund-1", (await send("req-4"))["at"]);
+    expect(await api.usage("&groupBy=label")).toMatchObject([{ parts: [{ label: "large", used: 140_000 }] }]);
+  });
+
   it("that corrects 900 to 800 after a cancellation bills no overage", async () => {
     const api = await subscribe({ limits: { tokens: { max: 1_000 } } });
     const { at } = await api.record("wrong", 900);
