@@ -36,6 +36,8 @@ export interface StoredPeriod extends PeriodBounds {
   readonly paidUntil?: number | undefined;
   /** The end of the paid period that begins at `until`, if a request has ended this period in the past. */
   readonly spillUntil?: number | undefined;
+  /** The time of a `newPeriod` request without `asOf`, and the end that it has set. See `findChangeStart`. */
+  readonly ending?: readonly [requestedAt: number, end: number] | undefined;
 }
 
 /** The event `id`, whose timestamp lies in the period `name`, was counted in the period `target`. */

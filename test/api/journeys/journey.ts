@@ -187,6 +187,7 @@ class Journey {
     await this.#repeatSignUp();
     await this.#payDuringTrial();
     await this.#buyPassAgain();
+    await this.#upgradeAfterSignUp();
   }
 
   async #putPlans(others: object): Promise<void> {
@@ -549,6 +550,34 @@ class Journey {
     assert.deepEqual([plan, used], ["pro", isNewPeriod ? 0 : 300], "a second pass lasts its own two days");
     await this.#wait([1]);
     assert.equal((await this.#readPage("tokens", subject)).plan, null, "a second pass ends");
+  }
+
+  /** A server with a fast clock has recorded the free user's last call, so the free period ends after the sign-up. */
+  async #upgradeAfterSignUp(): Promise<void> {
+    const { node } = this;
+    const subject = "hasty";
+    const signedUpAt = Date.now();
+    const at = format(signedUpAt + 4_000);
+    const { key } = await node.send<Receipt>("POST", "/v1/usage", {
+      ...SUBJECT,
+      subject,
+      event: "free",
+      by: 300,
+      at,
+    });
+    await node.send("PATCH", `/v1/subjects/${subject}`, { plan: "basic", anchor: format(signedUpAt) });
+    await this.#wait([1, 1_000, 3_000]);
+    const dated = this.#network.chance(0.7) && { asOf: format(Date.now()) };
+    await this.#wait(dated ? [0, 500, HOUR_MS] : [0]);
+    await node.send("PATCH", `/v1/subjects/${subject}`, { plan: "pro", ...dated });
+    await this.#wait([5_000]);
+    const { overage } = await this.#findRow(key);
+    const { limit } = await this.#readPage("tokens", subject);
+    assert.deepEqual(
+      [overage, limit],
+      [300 - allowance(null), allowance("pro")],
+      "an upgrade spares the ended period",
+    );
   }
 
   /** Waits for one of these times, drawn at random. */

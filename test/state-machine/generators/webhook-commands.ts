@@ -12,8 +12,8 @@ import { MemoryTable } from "../kits/memory-table.ts";
 import { withBudgets } from "../model/expiry-trace.ts";
 import { item, WIDE } from "./commands.ts";
 import { resolveOperation } from "./erasure-commands.ts";
-import { check, DAY_MS, HOUR_MS } from "./limiter-commands.ts";
-import { assign, planHistory, putGrant } from "./plan-commands.ts";
+import { check, DAY_MS, HOUR_MS, putOverride } from "./limiter-commands.ts";
+import { assign, planHistory, putGrant, startPeriod } from "./plan-commands.ts";
 
 const TRIAL_MS = 14 * DAY_MS;
 const LIMIT = { policy: "tokens", subject: "x" } as const;
@@ -23,17 +23,41 @@ const formatAnchor = (time: number): string => new Date(time).toISOString();
 export class WebhookDrawer {
   readonly #prng: Prng;
   #ids = 0;
+  /** When the latest `newPeriod` request was drawn. */
+  #endedAt: number | undefined;
 
   constructor(prng: Prng) {
     this.#prng = prng;
   }
 
   draw(time: number): Operation[] {
+    if (this.#prng.chance(0.1)) return this.#endPeriod(time);
+    if (this.#endedAt !== undefined && this.#prng.chance(0.15)) return [this.#followEnd(this.#endedAt)];
     const dice = this.#prng.real();
     if (dice < 0.25) return this.#signUpTwice(time - (time % 1_000));
     if (dice < 0.55) return [this.#record(time), this.#record(time)];
     if (dice < 0.6) return [{ ...check({ ...LIMIT, cost: 0n }), resets: true }];
     return dice < 0.7 ? [this.#checkWindow(), this.#checkWindow()] : [this.#topUp(time)];
+  }
+
+  /** An event that is dated ahead delays the end. */
+  #endPeriod(time: number): Operation[] {
+    const prng = this.#prng;
+    const at = time + prng.pick([0, 900, 4_000, 299_999, 300_000]);
+    this.#endedAt = time;
+    return [
+      { ...check({ ...LIMIT, event: `w${++this.#ids}`, cost: 30n, at }), isUsage: true },
+      startPeriod("x", prng.pick(["free", "pro"]), time),
+      this.#followEnd(time),
+    ];
+  }
+
+  #followEnd(endedAt: number): Operation {
+    const prng = this.#prng;
+    if (prng.chance(0.25))
+      return putOverride(LIMIT.policy, "x", prng.pick([undefined, { max: 25n }, { max: 70n }]));
+    const asOf = prng.chance(0.4) ? undefined : endedAt + prng.pick([-500, 0, 500, 2_000]);
+    return { ...assign("x", { plan: prng.pick(["free", "pro"]), next: null }), asOf };
   }
 
   #checkWindow(): Operation {

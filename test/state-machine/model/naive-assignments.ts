@@ -169,7 +169,7 @@ export class NaiveAssignments {
   startPeriod(
     name: string,
     subject: string,
-    now: number,
+    { since: now, hasFewerGuesses = false }: Stamp,
     anchor?: ResolvedAnchor,
     isAligned = false,
   ): number {
@@ -181,7 +181,10 @@ export class NaiveAssignments {
     )
       return now;
     periods.endPaid(base, now + 1, closedUpTo(this.#policy(name), now));
-    return Math.max(now + 1, ...periods.endRunning(base, now).filter((end) => end - now <= 300_000));
+    return Math.max(
+      now + 1,
+      ...periods.endRunning(base, now, hasFewerGuesses).filter((end) => end - now <= 300_000),
+    );
   }
 
   /** Makes the scheduled changes that are due, and returns their number. */
@@ -254,10 +257,17 @@ export class NaiveAssignments {
     const current = takeDue(described, now);
     const isCancelled = isDated && (patch.plan === null || described.plan !== undefined);
     if (!current.plan && !isCancelled && (patch.anchor || patch.zone)) return "PLAN_CONFLICT";
-    const requests = plans.requests(subject, now);
-    const until = Math.min(...requests.filter((time) => time > since));
+    const findStart = (time: number): number =>
+      Math.max(
+        time,
+        ...concerned.map((name) => this.#policy(name).periods.changeStart(`${name}:${subject}`, time)),
+      );
+    const requests = plans.requests(subject, now, findStart);
+    const until = Math.min(...requests.filter((time) => time > findStart(since)));
     const lastRequest = requests.at(-1) ?? 0;
-    const isOutdated = request.isSuperseded === true || (asOf !== undefined && since < lastRequest);
+    const isOutdated =
+      request.isSuperseded === true ||
+      (asOf !== undefined && (since < plans.lastAsOf(subject, now) || findStart(since) < lastRequest));
     const due = isOutdated || current === described ? undefined : described.next;
     const left = (patch.anchor || patch.zone) && current.plan ? undefined : before.plan;
     const reached = isOutdated
@@ -314,13 +324,17 @@ export class NaiveAssignments {
       )
         changes.push({ ...own.at(-1), subject, since: now, serial: stamp.serial });
     }
-    let begins = now;
+    let begins = findStart(now);
+    note(
+      "assignments that waited for a period's end",
+      asOf === undefined && begins > now && after.plan !== before.plan,
+    );
     for (const name of reached) {
       const anchor = anchorIn(name);
       if (asOf === undefined && (newPeriod !== undefined || due?.newPeriod))
         begins = Math.max(
           begins,
-          this.startPeriod(name, subject, now, due?.newPeriod ? undefined : anchor, !moved.includes(name)),
+          this.startPeriod(name, subject, stamp, due?.newPeriod ? undefined : anchor, !moved.includes(name)),
         );
       if (asOf !== undefined && due?.newPeriod) this.#endAt(name, subject, due.from, now);
       if (asOf === undefined || newPeriod === undefined || anchor === undefined) continue;
@@ -331,8 +345,15 @@ export class NaiveAssignments {
       policy.periods.prolong(`${name}:${subject}`, anchor, closedUpTo(policy, now), policy.settings.keepMs);
     }
     const from = patch.plan === undefined ? Math.max(since, (patch.next && due?.from) ?? NEVER) : since;
-    if (asOf !== undefined && from <= now && (!isOutdated || from < lastRequest)) {
-      plans.enter(subject, described, { since: from, until, now, serial: stamp.serial });
+    if (asOf !== undefined && from <= now && (!isOutdated || findStart(from) < lastRequest)) {
+      note("dated assignments that waited for a period's end", findStart(from) > from);
+      plans.enter(subject, described, {
+        since: findStart(from),
+        until,
+        now,
+        latest: findStart(now),
+        serial: stamp.serial,
+      });
       for (const policy of this.#world.policies.values())
         policy.history.closedBefore.set(stamp.serial, closedUpTo(policy, now));
     } else if (!isOutdated) plans.record(subject, after.plan, begins);
@@ -379,14 +400,14 @@ export class NaiveAssignments {
   findRepeat(request: Assign, { since: now, hasFewerGuesses = false }: Stamp): Request | undefined {
     const { plans, note } = this.#world;
     const { patch, asOf, newPeriod, impliedPeriod: time = -1 } = request;
-    const { plan, anchor = "", next, asOf: latest = 0 } = plans.subjects.get(request.subject) ?? {};
+    const { plan, anchor = "", next } = plans.subjects.get(request.subject) ?? {};
     const isSoonAfter = (first: number, second: number): boolean =>
       second > first && second - first < 259_200_000;
     if (newPeriod !== undefined || !plan || patch.plan !== plan || !isSoonAfter(Date.parse(anchor), time))
       return undefined;
     note("dated anchors that moved soon", asOf !== undefined && asOf >= time);
     if (asOf !== undefined && asOf >= time) return undefined;
-    const isSuperseded = hasFewerGuesses && (asOf ?? now) < Math.min(now, latest) && latest <= now + 300_000;
+    const isSuperseded = hasFewerGuesses && (asOf ?? now) < plans.lastAsOf(request.subject, now);
     const hasSameNextPlan = next && patch.next && next.plan === patch.next.plan;
     if (hasFewerGuesses && next && !hasSameNextPlan && !isSuperseded) {
       note("trials converted soon");

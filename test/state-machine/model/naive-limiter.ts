@@ -727,8 +727,11 @@ export class NaiveLimiter {
     let since = this.#now;
     if (startsPeriod) {
       policy.restarts.set(subject, newPeriod);
-      since = this.#assignments.startPeriod(operation.policy, subject, since, resolved, isAligned);
+      since = this.#assignments.startPeriod(operation.policy, subject, this.#stamp, resolved, isAligned);
     }
+    const start = policy.periods.changeStart(`${operation.policy}:${subject}`, this.#now);
+    this.#note("overrides that waited for a period's end", start > since && max !== before?.max);
+    since = Math.max(since, start);
     this.#recordMax(policy, subject, max, since);
     const near = policy.periods.near(`${operation.policy}:${subject}`, [this.#now]);
     if (max !== before?.max) policy.credits.storeFragments(subject, near, this.#now);

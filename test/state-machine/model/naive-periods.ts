@@ -59,6 +59,8 @@ export interface NaivePeriod {
   paidUntil?: number | undefined;
   /** The end of the paid period to which the usage from after `until` belongs. */
   spillUntil?: number | undefined;
+  /** From payload format 12: the time between a `newPeriod` request and the end that it has set, if that is at most five minutes. */
+  ending?: { readonly from: number; readonly until: number } | undefined;
   hadCounter: boolean;
   expiry: number;
   hasExpired: boolean;
@@ -184,7 +186,7 @@ export class NaivePeriods {
   }
 
   /** Returns the new ends. */
-  endRunning(base: string, now: number): number[] {
+  endRunning(base: string, now: number, remembers: boolean): number[] {
     const ends: number[] = [];
     for (const period of this.#list(base)) {
       const end = Math.max(now, ...period.timestamps) + 1;
@@ -193,9 +195,16 @@ export class NaivePeriods {
       period.until = end;
       period.nominalUntil = end;
       if (period.knowsTimestamps) period.stamps.until = end;
+      period.ending = remembers && end - now <= 300_000 ? { from: now, until: end } : undefined;
       ends.push(end);
     }
     return ends;
+  }
+
+  /** When a plan or an override that is dated `time` starts. */
+  changeStart(base: string, time: number): number {
+    const endings = this.#list(base).flatMap(({ ending }) => ending ?? []);
+    return Math.max(time, ...endings.filter(({ from }) => from <= time).map(({ until }) => until));
   }
 
   running(base: string, now: number): NaivePeriod | undefined {

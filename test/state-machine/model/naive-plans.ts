@@ -114,6 +114,9 @@ export const ASSIGNMENT_CASES = [
   "trials converted soon",
   "trials prolonged by a repeat",
   "repeats with an earlier asOf",
+  "assignments that waited for a period's end",
+  "dated assignments that waited for a period's end",
+  "overrides that waited for a period's end",
 ] as const;
 
 export const RARE_WEBHOOK_CASES = ["overage from before a reset paid by an expired grant"] as const;
@@ -209,16 +212,20 @@ export class NaivePlans {
     return this.#phases.filter((phase) => phase.subject === subject).sort((a, b) => a.since - b.since);
   }
 
-  /** The times of the requests that the subject's history remembers. */
-  requests(subject: string, now: number): number[] {
+  /** The `asOf` of the subject's latest request, unless a wrong clock has left it far ahead. */
+  lastAsOf(subject: string, now: number): number {
+    const { asOf = 0 } = this.subjects.get(subject) ?? {};
+    return asOf <= now + 300_000 ? Math.min(now, asOf) : 0;
+  }
+
+  /**
+   * The starts of the requests that the subject's history remembers.
+   * @param findStart - the start of a request that is dated at this time.
+   */
+  requests(subject: string, now: number, findStart: (time: number) => number): number[] {
     const times = this.#past(subject).flatMap(({ since, isScheduled }) => (isScheduled ? [] : since));
-    const last = Math.max(
-      0,
-      ...[times.at(-1), this.subjects.get(subject)?.asOf].flatMap((time = 0) =>
-        time <= now + 300_000 ? time : [],
-      ),
-    );
-    return [...times, Math.min(now, last)];
+    const last = times.slice(-1).filter((time) => time <= findStart(now) + 300_000);
+    return [...times, Math.min(findStart(now), Math.max(findStart(this.lastAsOf(subject, now)), ...last))];
   }
 
   /** The names of the plans that the subject has had from `time` on. */
@@ -241,15 +248,21 @@ export class NaivePlans {
     return [...this.plans].find(([, { id }]) => id === last)?.[0];
   }
 
-  /** Makes a subscription the subject's history from `since` until `until`. */
+  /** Makes a subscription the subject's history from `since` until `until`. A request that is dated `now` would start at `latest`. */
   enter(
     subject: string,
     described: Assignment,
-    { since, until, now, serial }: Readonly<Record<"since" | "until" | "now" | "serial", number>>,
+    {
+      since,
+      until,
+      now,
+      latest,
+      serial,
+    }: Readonly<Record<"since" | "until" | "now" | "latest" | "serial", number>>,
   ): void {
     const past = this.#past(subject);
-    for (const phase of past) phase.since = Math.min(phase.since, now);
-    if (until <= now)
+    for (const phase of past) phase.since = Math.min(phase.since, latest);
+    if (until <= latest)
       this.#phases.push({
         subject,
         since: until,
@@ -263,7 +276,7 @@ export class NaivePlans {
       this.#phases.push({
         subject,
         since: time,
-        plan: this.plans.get(takeDue(described, time).plan)?.id,
+        plan: this.plans.get(takeDue(described, Math.min(time, now)).plan)?.id,
         isScheduled: time > since,
         serial,
       });

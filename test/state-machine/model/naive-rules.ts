@@ -98,11 +98,12 @@ export class MaxHistory {
 
   /**
    * The limit of a period that has not ended. If usage is dated ahead, `newPeriod` ends the period after that usage, and the
-   * period keeps its plan until then.
+   * period keeps its plan and its override until then.
    * @param current - the limit of the subject's latest plan or override.
    */
   runningMax(subject: string, until: number, current: bigint): bigint {
-    const isEnding = this.#plans.timeline(subject).some(({ since }) => since === until);
+    const overrides = this.#changes.filter((change) => change.subject === subject);
+    const isEnding = [...this.#plans.timeline(subject), ...overrides].some(({ since }) => since === until);
     return isEnding ? this.maxAt(subject, until - 1) : current;
   }
 
