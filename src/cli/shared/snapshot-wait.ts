@@ -10,12 +10,12 @@ const UNHEALTHY_MINUTES = 5;
 
 /**
  * Wraps the global dispatcher, because a new agent would lose its proxy and certificate authorities. The timeout for the
- * body remains, and ends a download that stalls for 5 minutes.
+ * body remains, and ends a download that stalls for 5 minutes. Like the client, it avoids HTTP/2, which keeps a dead connection.
  */
 const WITHOUT_HEADERS_TIMEOUT = {
   dispatch(options: object, handler: object): unknown {
     const dispatcher = Reflect.get(globalThis, Symbol.for("undici.globalDispatcher.2"));
-    return dispatcher.dispatch({ ...options, headersTimeout: 0 }, handler);
+    return dispatcher.dispatch({ ...options, headersTimeout: 0, allowH2: false }, handler);
   },
 };
 

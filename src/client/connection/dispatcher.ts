@@ -4,6 +4,8 @@
  */
 
 import { decompress } from "./decompress.ts";
+import { type Dispatcher, findGlobalDispatcher } from "./global-dispatcher.ts";
+import { withoutHttp2 } from "./http1.ts";
 import {
   type Abort,
   BUFFERED_BYTES_MAX,
@@ -15,56 +17,21 @@ import {
   type Transport,
 } from "./transport.ts";
 
-/** Version 1 of the interface, which undici 8 offers through its `Dispatcher1Wrapper`. */
-export interface Dispatcher {
-  dispatch(options: object, handler: object): unknown;
-}
-
-const VERSION_1: unique symbol = Symbol.for("undici.globalDispatcher.1");
-const VERSION_2: unique symbol = Symbol.for("undici.globalDispatcher.2");
-const globals = globalThis as { readonly [VERSION_1]?: Dispatcher; readonly [VERSION_2]?: Dispatcher };
-
-let checked: { readonly fetch: unknown; readonly isStandard: boolean } | undefined;
-
-/** Node.js does not expose its original `fetch`, so a replacement from before the import shows only in the source text. */
-function isStandardFetch(): boolean {
-  const current: unknown = globalThis.fetch;
-  if (checked === undefined || checked.fetch !== current) {
-    const source = typeof current === "function" ? Function.prototype.toString.call(current) : "";
-    const isStandard = source.includes("'internal/deps/undici/undici'");
-    // Node.js creates the global dispatcher when it loads undici.
-    if (isStandard) Reflect.get(globalThis, "Headers");
-    checked = { fetch: current, isStandard };
-  }
-  return checked.isStandard;
-}
-
-/** `compose` returns an agent of the same class with another `dispatch`. */
-function isPlain(dispatcher: Dispatcher, className: string): boolean {
-  const prototype = Object.getPrototypeOf(dispatcher) as Dispatcher | null;
-  return prototype?.constructor?.name === className && prototype.dispatch === dispatcher.dispatch;
-}
-
-/** Returns undefined outside Node.js, and while a proxy, a mock or a wrapper expects to see the calls of `fetch`. */
-function findGlobalDispatcher(): Dispatcher | undefined {
-  if (!isStandardFetch()) return undefined;
-  const { [VERSION_1]: first, [VERSION_2]: second } = globals;
-  if (first === undefined || (second !== undefined && !isPlain(second, "Agent"))) return undefined;
-  return isPlain(first, "Agent") || (second && isPlain(first, "Dispatcher1Wrapper")) ? first : undefined;
-}
-
 /** Next.js 14 caches every other response. `cache: "no-store"` would fail the build of static pages. */
 const PAST_NEXT_CACHE: object = { next: { internal: true } };
 
 /** The transport of a client without the options `fetch` and `ca`. */
 export function globalTransport(): Transport {
-  // Browsers require fetch to be called on the global object.
+  const send = withoutHttp2();
   return dispatchTransport(findGlobalDispatcher, (input, init) =>
-    fetch(input, { ...init, ...PAST_NEXT_CACHE }),
+    send(input, { ...init, ...PAST_NEXT_CACHE }),
   );
 }
 
-/** @param fetchFn - sends the requests without a dispatcher, and those for a long stream, which needs back pressure. */
+/**
+ * @param findDispatcher - returns a dispatcher of version 1.
+ * @param fetchFn - sends the requests without a dispatcher, and those for a long stream, which needs back pressure.
+ */
 export function dispatchTransport(
   findDispatcher: () => Dispatcher | undefined,
   fetchFn: typeof fetch,

@@ -3,7 +3,8 @@
  * trust.
  */
 
-import { type Dispatcher, dispatchTransport } from "./dispatcher.ts";
+import { dispatchTransport } from "./dispatcher.ts";
+import type { Dispatcher } from "./global-dispatcher.ts";
 import { CannotSend, type Transport } from "./transport.ts";
 
 /**
@@ -14,7 +15,10 @@ const UNDICI: string = "undici";
 
 interface Undici {
   readonly fetch: typeof fetch;
-  readonly Agent: new (options: { readonly connect: { readonly ca: string } }) => Dispatcher;
+  readonly Agent: new (options: {
+    readonly connect: { readonly ca: string };
+    readonly allowH2: boolean;
+  }) => Dispatcher;
   /** From undici 8 on. */
   readonly Dispatcher1Wrapper?: new (
     agent: Dispatcher,
@@ -34,7 +38,8 @@ export function trustingTransport(ca: string): Transport {
 
 async function load(ca: string): Promise<Transport> {
   const undici = await importUndici();
-  const dispatcher = new undici.Agent({ connect: { ca } });
+  // See http1.ts.
+  const dispatcher = new undici.Agent({ connect: { ca }, allowH2: false });
   const direct = undici.Dispatcher1Wrapper ? new undici.Dispatcher1Wrapper(dispatcher) : dispatcher;
   return dispatchTransport(
     () => direct,
