@@ -1,10 +1,14 @@
 /** The client over https: which certificate authorities it trusts, and how it explains a rejected certificate. */
 
+import { once } from "node:events";
+import { createServer } from "node:https";
+import { type AddressInfo, connect, createServer as createRelay } from "node:net";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { serveApi } from "../../src/api/index.ts";
 import { RaftallyClient, Unavailable } from "../../src/client/index.ts";
 import { makeBench } from "../api/kits/kit.ts";
 import { Authority, type CertificateWishes } from "../support/certificates.ts";
+import { type Asked, counted, fakeNode } from "./fake-node.ts";
 
 const AUTHORITY = new Authority();
 const DAY_MS = 86_400_000;
@@ -60,6 +64,49 @@ describe("a client that does not trust the node's CA", () => {
       expect(error).toBeMessage("untrusted authority");
     },
   );
+});
+
+it("a write whose response is a damaged TLS record is retried with the same key", async () => {
+  const keys: unknown[] = [];
+  const server = createServer(AUTHORITY.issue(), ({ headers }, response) => {
+    keys.push(headers["idempotency-key"]);
+    counted("1")({} as Asked, response);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const relay = createRelay((socket) => {
+    const isFirst = keys.length === 0;
+    const upstream = connect((server.address() as AddressInfo).port, "127.0.0.1");
+    socket
+      .on("error", () => undefined)
+      .on("close", () => upstream.destroy())
+      .pipe(upstream);
+    upstream
+      .on("error", () => undefined)
+      .on("data", (record: Buffer) => {
+        // OpenSSL reports a wrong version in a record's header like a port without TLS.
+        socket.write(isFirst && keys.length === 1 ? record.fill(0xfc, 1, 2) : record);
+      });
+  });
+  await once(relay.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => {
+    relay.close();
+    server.close().closeAllConnections();
+  });
+  const urls = [`https://127.0.0.1:${(relay.address() as AddressInfo).port}`];
+  const client = new RaftallyClient({
+    urls,
+    ca: AUTHORITY.cert,
+    discoverMs: 0,
+    timeoutMs: 60_000,
+    attemptTimeoutMs: 30_000,
+  });
+  expect(await client.increment("a", {}, { idempotencyKey: "k" })).toMatchObject({ value: 1n });
+  expect(keys).toEqual(['"k"', '"k"']);
+});
+
+it("a write to a port without TLS fails with Unavailable", async () => {
+  const { url } = await fakeNode(counted("1"));
+  expect(await failureOf(url.replace("http:", "https:"), AUTHORITY.cert)).toBeInstanceOf(Unavailable);
 });
 
 it("the constructor refuses a file name as `ca`, and `ca` together with a custom fetch", () => {

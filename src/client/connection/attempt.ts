@@ -250,8 +250,15 @@ const DENO_ERRORS: readonly (readonly [RegExp, string])[] = [
   [/\(Connect\): received corrupt message/, "ERR_SSL_WRONG_VERSION_NUMBER"],
 ];
 
+/**
+ * A damaged record can have the same error code as a port without TLS, although the request has been sent. OpenSSL's message names
+ * its source file, which is tlsany_meth.c until the server has chosen a TLS version.
+ */
+const DAMAGED_RECORD = /ssl[/\\]record[/\\]methods[/\\](?!tlsany_)/;
+
 function findErrorCode(error: unknown): string | undefined {
   if (typeof error !== "object" || error === null) return undefined;
+  if ("message" in error && DAMAGED_RECORD.test(String(error.message))) return "DAMAGED_RECORD";
   if ("code" in error && typeof error.code === "string") return error.code;
   if ("cause" in error && error.cause !== undefined) return findErrorCode(error.cause);
   return error instanceof Error ? DENO_ERRORS.find(([text]) => text.test(error.message))?.[1] : undefined;
@@ -265,6 +272,7 @@ const REASONS: Readonly<Record<string, string>> = {
   ENETUNREACH: "the network cannot be reached",
   ECONNRESET: "the connection broke",
   UND_ERR_SOCKET: "the connection broke",
+  DAMAGED_RECORD: "a TLS record was damaged",
 };
 
 function describeError(error: unknown): string {
