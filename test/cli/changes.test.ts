@@ -64,7 +64,7 @@ it("each command that makes a change stores its --reason, and raftally changes s
     "grant void tokens acme g7 --rebill --yes",
     "policy update tokens --max 2000",
     "policy update tokens --max 200",
-    "rebill tokens acme --yes",
+    "rebill tokens acme --force --yes",
     "policy reset tokens acme",
     "policy update tokens --expires 400d",
     "policy update tokens --expires 100d",

@@ -57,21 +57,46 @@ describe("raftally rebill", () => {
     );
   });
 
-  it("leaves out a subject whose upgrade was taken back, until it is named", async () => {
+  it("leaves out a subject whose upgrade was taken back, even if it is named, until it is forced", async () => {
     for (const plan of ["large", "pro"]) {
       cluster.service.time += 1_000;
       await cluster.client.subjects.update("acme", { plan });
     }
-    expect(await run("rebill tokens --yes")).toMatchObject({
-      exitCode: 1,
-      out: expect.toBeMessage("rebill: left out", "acme"),
-    });
-    expect(await run("rebill tokens acme globex nobody --yes")).toMatchObject({
+    for (const line of ["rebill tokens --yes", "rebill tokens acme --yes"])
+      expect(await run(line)).toMatchObject({
+        exitCode: 1,
+        out: expect.toBeMessage("rebill: left out", "acme", "--force"),
+      });
+    expect(await readOverages()).toEqual([0n, 30n]);
+    expect(await run("rebill tokens acme globex nobody --force --yes")).toMatchObject({
       exitCode: 0,
       out: expect.toBeMessage("rebill: named", "acme", "5000", "globex"),
       error: expect.stringContaining("nobody"),
     });
     expect(await readOverages()).toEqual([60n, 30n]);
+  });
+
+  it("bills the usage that a voided grant has paid for only with --force", async () => {
+    const { grants, usage } = cluster.client;
+    await grants.put("tokens", "acme", "order", { amount: 400 });
+    await usage.record({ policy: "tokens", subject: "acme", by: 340, event: "paid" });
+    await grants.void("tokens", "acme", "order");
+    expect(await run("rebill tokens acme --yes")).toMatchObject({
+      exitCode: 0,
+      error: expect.toBeMessage("rebill: nothing without force", "--force"),
+    });
+    expect(await readOverages()).toEqual([0n, 30n]);
+    await run("rebill tokens acme --force --yes");
+    expect(await readOverages()).toEqual([400n, 30n]);
+  });
+
+  it("names a manual line, and not --force too, if a typo and a change of plan have met", async () => {
+    for (const max of [1_000, 100]) await setPlan(max);
+    await cluster.client.plans.put("small", { limits: { tokens: { max: 50 } } });
+    await cluster.client.subjects.update("acme", { plan: "small" });
+    const { exitCode, out, error } = await run("rebill tokens acme globex --yes");
+    expect([exitCode, out]).toEqual([1, expect.toBeMessage("rebill: typo and downgrade", "acme", "60")]);
+    expect(out + error).not.toContain("force");
   });
 
   it("gives the amount for a manual line if the period has closed", async () => {
@@ -84,7 +109,8 @@ describe("raftally rebill", () => {
     });
   });
 
-  it("refuses a plan together with subjects, and a plan that does not exist", async () => {
+  it("refuses a plan together with subjects, --force without subjects, and a plan that does not exist", async () => {
+    expect(await run("rebill tokens --force --yes")).toMatchObject({ exitCode: 2 });
     expect(await run("rebill tokens acme --plan pro")).toMatchObject({ exitCode: 2 });
     expect(await run("rebill tokens --plan por")).toMatchObject({
       exitCode: 1,
@@ -108,6 +134,17 @@ describe("an edit of max", () => {
     await run("policy update tokens --max 5 --dry-run");
     await run("policy update tokens --max 500");
     expect(cluster.sent.filter(({ line }) => line.includes("write-off"))).toEqual([]);
+  });
+
+  it("names rebill with --force when it restores an override", async () => {
+    const override = (max: number) => {
+      cluster.service.time += 1_000;
+      return run(`policy override tokens acme --max ${max}`);
+    };
+    for (const max of [100, 1_000]) await override(max);
+    const [, line = ""] = /"raftally (.*?)"/.exec((await override(100)).error) ?? [];
+    await run(`${line.replace("SUBJECT", "acme")} --yes`);
+    expect(await readOverages()).toEqual([60n, 30n]);
   });
 
   it("in policy apply says what a plan writes off, and names rebill when it restores the plan", async () => {

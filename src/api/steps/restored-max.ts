@@ -22,7 +22,7 @@ export function warnOfRestoredMax({ policy, plan, subject, max }: PolicyEdit): R
   const [words, path] =
     subject === undefined
       ? [plan === undefined ? "" : ` --plan ${plan}`, plan === undefined ? "rebill" : `rebill?plan=${plan}`]
-      : [" SUBJECT", "subjects/SUBJECT/rebill?force=true"];
+      : [" SUBJECT --force", "subjects/SUBJECT/rebill?force=true"];
   const detail =
     `This restores an earlier max of ${max}, but not the overage that the other max has written off, or the credit that it has spent. ` +
     `If the other max was a mistake, run "raftally rebill ${policy}${words}", or POST /v1/policies/${policy}/${path}.`;

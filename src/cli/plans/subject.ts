@@ -1,6 +1,6 @@
 /** `raftally subject`: prints what the dashboard's page of a subject shows. */
 
-import { formatAboveLimit, formatRefusal } from "../../base/index.ts";
+import { formatRefusal } from "../../base/index.ts";
 import {
   type Json,
   printExact,
@@ -116,4 +116,13 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
       terminal.error(printable(`Did you mean: ${similar.join(", ")}`));
     return EXIT.done;
   });
+}
+
+/** The cause may be a typo in `max`, so this suggests no `--force`. The rebill then names the next step. */
+function formatAboveLimit(key: string, amount: bigint): string {
+  const [policy] = key.split(":");
+  return (
+    `After a change of max or of plan, the included usage of ${key} is ${amount} above its limit. ` +
+    `If the higher limit was a mistake, run "raftally rebill ${policy} SUBJECT".`
+  );
 }

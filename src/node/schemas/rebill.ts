@@ -12,7 +12,7 @@ const leftOut = z.object({
     .describe("Such as `closed`, `reset`, `ownChange` or `expiredGrant`. Later releases may add reasons"),
   detail: z.string(),
   amount: bigInteger.describe(
-    "The usage to bill as a manual line, or if negative, to return with a credit note",
+    "The usage to bill as a manual line, or if negative, to return with a credit note. A rebill with `force` would include it again",
   ),
 });
 

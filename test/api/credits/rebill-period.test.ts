@@ -213,7 +213,10 @@ describe("a rebill leaves out, with the amount to bill or to credit", () => {
     const api = await RebillBench.start();
     await prepare(api);
     const before = [await api.row(), await api.grants()];
-    expect(await api.rebill(AT)).toMatchObject([{ changed: false, leftOut: { reason, amount } }]);
+    // A caller who gets an amount for a manual line must not also be told to force the rebill.
+    const mayForce = amount === 0 && ["ownChange", "voidedGrant"].includes(reason);
+    const detail = mayForce ? expect.stringContaining("force") : expect.not.stringContaining("force");
+    expect(await api.rebill(AT)).toMatchObject([{ changed: false, leftOut: { reason, amount, detail } }]);
     expect([await api.row(), await api.grants()]).toEqual(before);
     const forced = await api.ok("POST", `${ACME}/rebill${AT}&force=true`);
     expect(forced["changed"]).toBe(["ownChange", "voidedGrant", "maxOverage"].includes(reason));

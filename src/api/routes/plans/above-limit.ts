@@ -1,6 +1,5 @@
 /** Warns of the included usage that a change of plan has left above the limit. */
 
-import { formatAboveLimit } from "../../../base/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import { type NodeService, usagePage } from "../../../node/service/index.ts";
 import type { Assign } from "../../../state-machine/index.ts";
@@ -60,5 +59,13 @@ export async function warnAboveLimit(
   return (await Promise.all(found))
     .flat()
     .filter(({ aboveLimit, isClosed }) => aboveLimit > 0n && !isClosed)
-    .map(({ key }) => ({ code: "INCLUDED_ABOVE_LIMIT", detail: formatAboveLimit(key) }));
+    .map(({ key }) => ({ code: "INCLUDED_ABOVE_LIMIT", detail: formatWarning(key) }));
+}
+
+function formatWarning(key: string): string {
+  const [policy] = key.split(":");
+  return (
+    `After this change of plan, the included usage of ${key} is above its limit. If the larger plan was a mistake, ` +
+    `run "raftally rebill ${policy} SUBJECT --force": see /docs/how-to/support#undo-a-mistaken-plan on any node.`
+  );
 }
