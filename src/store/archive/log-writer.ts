@@ -77,6 +77,16 @@ export class LogWriter {
     await this.#disk.syncDirectory(this.#folder);
   }
 
+  /** Returns true if the open file has lost its name. Appends to it would still succeed, so the next one begins a new file. */
+  async closeIfDeleted(): Promise<boolean> {
+    const file = this.#file;
+    if (file === undefined || (await this.#disk.size(this.#path(file.createdAt))) !== undefined) return false;
+    this.#file = undefined;
+    // On NFS, closing a file that another machine has deleted can fail.
+    await file.handle.close().catch(() => undefined);
+    return true;
+  }
+
   #path(createdAt: number, end?: LogEnd): string {
     return join(this.#folder, formatLogName({ createdAt, end }));
   }

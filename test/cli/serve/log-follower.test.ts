@@ -1,3 +1,4 @@
+import { rmSync } from "node:fs";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { LogFollower } from "../../../src/cli/serve/log-follower.ts";
 import { LogHistory } from "../../../src/cli/serve/log-history.ts";
@@ -148,6 +149,20 @@ describe("the follower of a cluster's log", () => {
     for (let polls = 0; polls < 3; polls++) await pollBoth(page(50, { status: "gone" }));
     await pollBoth(page(50, { entries: ENTRIES }));
     expect([listRanges().at(-1), history.needsBackup]).toEqual([[40, 50], false]);
+  });
+
+  it("begins a gap if its open file is deleted, and stops counting that file's writes", async () => {
+    const { folder, history, follower, poll, pollBoth, listRanges } = await startFollower();
+    await pollBoth(page(11, { entries: ENTRIES }));
+    await poll({ a: page(12, { entries: ENTRIES, time: 2 * HOUR_MS }) }, 60_000);
+    expect(follower.copiedUntil).toBe(2 * HOUR_MS);
+    for (const { path, end } of listLogNames(folder)) if (end === undefined) rmSync(path);
+    await pollBoth(page(13, { entries: ENTRIES, time: 3 * HOUR_MS }));
+    expect(listRanges()).toEqual([
+      [10, 11],
+      [12, 13],
+    ]);
+    expect([history.needsBackup, follower.copiedUntil, follower.isCopying]).toEqual([true, HOUR_MS, true]);
   });
 
   it("begins a stretch after a skipped entry, although the chain continues", async () => {
