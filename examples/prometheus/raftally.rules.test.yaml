@@ -946,6 +946,19 @@ tests:
             exp_annotations:
               summary: "A restore of raftally from the then-log copy would lose 10m 0s of writes."
 
+  # RaftallyBackupLogBehind: --then has sent no backup.
+  - interval: 5s
+    input_series:
+      - series: 'raftally_backup_log_lag_seconds{job="raftally", instance="127.0.0.1:4000", copy="then-log"}'
+        values: "1800000000+5x240"
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: RaftallyBackupLogBehind
+        exp_alerts:
+          - exp_labels: { severity: "warning", job: "raftally", copy: "then-log" }
+            exp_annotations:
+              summary: "A restore of raftally from the then-log copy would fail, because no backup leads to its log."
+
   # RaftallyBackupSelfTestFailed
   - interval: 5s
     input_series:

@@ -226,12 +226,13 @@ groups:
         annotations:
           summary: "A backup of {{ $labels.job }} is overdue by {{ $value | humanizeDuration }}."
 
+      # The lag of a copy that cannot be restored counts from 1970.
       - alert: RaftallyBackupLogBehind
         expr: min by (job, copy) (raftally_backup_log_lag_seconds) > 300
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "A restore of {{ $labels.job }} from the {{ $labels.copy }} copy would lose {{ $value | humanizeDuration }} of writes."
+          summary: "A restore of {{ $labels.job }} from the {{ $labels.copy }} copy would {{ if gt $value 1e9 }}fail, because no backup leads to its log{{ else }}lose {{ $value | humanizeDuration }} of writes{{ end }}."
 
       - alert: RaftallyBackupSelfTestFailed
         expr: min by (job) (raftally_backup_self_test_failed) == 1

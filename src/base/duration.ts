@@ -44,6 +44,12 @@ export function formatTimeSpan(ms: number): string {
   return `${Math.floor(hours / 24)} d ${hours % 24} h`;
 }
 
+/** Like {@link formatTimeSpan}, but rounded up, for an upper limit. */
+export function formatTimeSpanUp(ms: number): string {
+  const unitMs = ms <= 120_000 ? 1_000 : ms <= 2 * DAY_MS ? 60_000 : 3_600_000;
+  return formatTimeSpan(Math.ceil(ms / unitMs) * unitMs);
+}
+
 const EXACT_UNITS = [
   ["d", DAY_MS],
   ["h", 3_600_000],

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { durationMs, isAmbiguousDuration } from "../../src/base/index.ts";
+import { durationMs, formatTimeSpanUp, isAmbiguousDuration } from "../../src/base/index.ts";
 
 describe("a duration string", () => {
   it.each([
@@ -36,4 +36,16 @@ describe("a duration string", () => {
   it("with a million characters is rejected", () => {
     expect(durationMs("1s".repeat(500_000))).toBeNaN();
   });
+});
+
+it.each([
+  [1, "1 s"],
+  [119_001, "2 min"],
+  [120_001, "3 min"],
+  [521_000, "9 min"],
+  [3_600_000, "1 h"],
+  [3_600_001, "1 h 1 min"],
+  [172_800_001, "2 d 1 h"],
+])("an upper limit of %i ms is rounded up to %s", (ms, text) => {
+  expect(formatTimeSpanUp(ms)).toBe(text);
 });

@@ -435,6 +435,12 @@ describe("raftally doctor, against a cluster", { timeout: 180_000 }, () => {
     ["nothing if one node has a recent report of the log's copy", lag("directory", 900), current, []],
     ["a log that is not copied", lag("directory", 900), lag("directory", 400), ["backup-log-behind"]],
     ["a failing --then-log", "", current + lag("then-log", 400), ["backup-log-behind"]],
+    [
+      "a copy without a backup",
+      "",
+      current + lag("then-log", Date.now() / 1_000),
+      ["backup-copy-incomplete"],
+    ],
     ["a failed self-test", "", `${current}raftally_backup_self_test_failed 1\n`, ["backup-self-test-failed"]],
     ["a slow replay", "", `${current}raftally_backup_self_test_seconds 901\n`, ["backup-replay-slow"]],
   ])("reports %s", async (_, others, last, codes) => {

@@ -43,10 +43,10 @@ function save(command: string, options: readonly string[] = []) {
   return traceSyncs(root, [EXECUTABLE, command, join(folder, "a.csv"), "--url", url], options);
 }
 
-/** Runs the schedule for one backup, which replaces an older one. */
-function schedule(options: readonly string[] = []) {
+/** Runs a schedule whose first backup replaces an older one. */
+function schedule(more: readonly string[], options: readonly string[] = []) {
   writeFileSync(join(folder, OLD), bytes);
-  const flags = ["--every", "6h", "--keep", "1", "--then", "kill $PPID; true", "--url", url];
+  const flags = ["--every", "6h", "--keep", "1", ...more, "--url", url];
   return traceSyncs(root, [EXECUTABLE, "backup", folder, ...flags], options);
 }
 
@@ -68,7 +68,9 @@ describe("a file's content is synced before it is named, and its name", () => {
   });
 
   it("before the schedule deletes an older backup", async () => {
-    const trace = await schedule();
+    const old = join(folder, OLD);
+    const stopAfterPruning = `[ "$1" = ${old} ] || { while [ -e ${old} ]; do sleep 0.1; done; kill $PPID; }`;
+    const trace = await schedule(["--then", stopAfterPruning]);
     expect(trace, trace.error).toMatchObject({ exitCode: 0, violations: [] });
     expect(trace.steps.join()).toMatch(new RegExp(`name saved/raftally-.*delete saved/${OLD}`));
   });
@@ -94,7 +96,7 @@ describe("the sync of a backup's or export's folder", () => {
   });
 
   it("makes the schedule report an I/O error, and keep the older backup", async () => {
-    const { error } = await schedule(failOnFolder("fsync:error=EIO:signal=TERM"));
+    const { error } = await schedule([], failOnFolder("fsync:error=EIO:signal=TERM"));
     expect(error).toContain(join(folder, "raftally-"));
     expect(readdirSync(folder).sort()).toEqual(["lock", OLD, expect.stringMatching(/\.backup$/)]);
   });

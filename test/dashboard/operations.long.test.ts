@@ -197,7 +197,9 @@ it("works over https with 100,000 counters, and with open access requires sign-i
   await new NodeClient(url, { token }).announceBackup("6h");
   await page.getByRole("button", { name: "Sign in" }).click();
   await signIn(page, token);
-  await page.locator("#backups-card", { hasText: /with 100,000 counters.*Within 5 h/ }).waitFor();
+  await page
+    .locator("#backups-card", { hasText: /with 100,000 counters.*Within (?:6 h|5 h 5\d min)/ })
+    .waitFor();
   await new NodeClient(url, { token }).reportBackupLog({ copiedUntil: Date.now() - 630_000 });
   await page.locator("#backups-card .ops-problem", { hasText: /At most 1\d min of writes/ }).waitFor();
   await page.getByRole("button", { name: "Create token" }).click();

@@ -38,7 +38,10 @@ interface LogReport extends LogCoverage {
 
 export type LogStatus = NonNullable<ResponseBody<"BackupStatus">["log"]>;
 
-/** The stored report is up to a minute old. A node that the schedule polls has one that is a few seconds old. */
+/**
+ * The stored report is up to a minute old. A node that the schedule polls has one that is a few seconds old. The newer report counts
+ * as a whole, because `shippedUntil` goes back if the copy gets a gap or another destination.
+ */
 export function describeLog(
   text: string | undefined,
   { status, logCoverage }: NodeMeasures,
@@ -46,11 +49,12 @@ export function describeLog(
   const report = ownProperty(JSON.parse(text ?? "{}"), "log") as LogReport | undefined;
   if (report === undefined) return undefined;
   const now = Date.now() - (status.clockAheadMs ?? 0);
-  const lagMs = (stored: number, polled = 0): number => Math.max(0, now - Math.max(stored, polled));
-  const { copiedUntil, shippedUntil, ...selfTest } = report;
+  const { copiedUntil, shippedUntil: _, ...selfTest } = report;
+  const newer = logCoverage !== undefined && logCoverage.copiedUntil > copiedUntil ? logCoverage : report;
+  const lagMs = (until: number): number => Math.max(0, now - until);
   return {
-    lagMs: lagMs(copiedUntil, logCoverage?.copiedUntil),
-    ...(shippedUntil !== undefined && { shippedLagMs: lagMs(shippedUntil, logCoverage?.shippedUntil) }),
+    lagMs: lagMs(newer.copiedUntil),
+    ...(newer.shippedUntil !== undefined && { shippedLagMs: lagMs(newer.shippedUntil) }),
     ...selfTest,
   };
 }

@@ -9,6 +9,8 @@ export interface Inventory {
   readonly logs: readonly LogFile[];
 }
 
+export type StoredFile = StoredBackup | LogFile;
+
 export interface Retention {
   readonly keep: number;
   readonly everyMs: number;
@@ -34,22 +36,32 @@ export function listLogsBefore({ logs }: Inventory, index: number): readonly Log
   return logs.filter(({ end }) => end.index < index);
 }
 
+/** A backup must be both surplus and old, or the extra backups after gaps would displace the regular ones. */
+export function listOutdated(
+  own: Inventory,
+  { keep, everyMs }: Retention,
+  now: number,
+): readonly StoredBackup[] {
+  // The half interval allows for backups that start a little late.
+  return listSurplus(own, keep).filter(({ createdAt }) => now - createdAt > (keep - 0.5) * everyMs);
+}
+
 /**
- * A backup must be both surplus and old, or the extra backups after gaps would displace the regular ones.
  * @param latestIndex - the index of the latest backup, which a `--then` command may have moved away.
+ * @param isUnsent - a file that `--then` or `--then-log` has yet to accept does not expire.
  */
 export function listExpired(
   own: Inventory,
-  { keep, everyMs }: Retention,
+  retention: Retention,
   latestIndex: number,
   now: number,
-): readonly (StoredBackup | LogFile)[] {
-  // The half interval allows for backups that start a little late.
-  const expired = listSurplus(own, keep).filter(({ createdAt }) => now - createdAt > (keep - 0.5) * everyMs);
+  isUnsent: (file: StoredFile) => boolean,
+): readonly StoredFile[] {
+  const expired = listOutdated(own, retention, now).filter((backup) => !isUnsent(backup));
   const kept = own.backups.filter((backup) => !expired.includes(backup));
   const oldestIndex = kept.reduce(
     (oldest, { manifest }) => Math.min(oldest, manifest.meta.index),
     latestIndex,
   );
-  return [...expired, ...listLogsBefore(own, oldestIndex)];
+  return [...expired, ...listLogsBefore(own, oldestIndex).filter((file) => !isUnsent(file))];
 }

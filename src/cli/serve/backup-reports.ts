@@ -4,30 +4,130 @@ import { BadResponse, type LogReport, NodeClient } from "../../client/index.ts";
 import type { Terminal } from "../shared/index.ts";
 import type { LogFollower } from "./log-follower.ts";
 import type { Connection } from "./log-sources.ts";
+import { pause } from "./pause.ts";
+import type { RemoteCopy } from "./remote-copy.ts";
 
-/** The cluster's alert for a missed backup fires if the next backup is overdue by more than this many ms. */
+/** A backup is overdue once it is this many ms late. */
 const ALERT_GRACE_MS = 600_000;
+const CHECK_MS = 250;
+const REPORT_MS = 60_000;
+const RETRY_MS = 5_000;
+/** How long the reports that are pending may delay a stop. */
+const LAST_REPORT_MS = 1_000;
 const REQUEST = { timeoutMs: 10_000 } as const;
 
-/** Tells the cluster when the next backup is due, so that an alert fires if that backup is missed. */
-export async function announce(
-  { url, token }: Connection,
-  everyMs: number,
-  terminal: Terminal,
-): Promise<void> {
-  const next = `${Math.ceil((everyMs + ALERT_GRACE_MS) / 1_000)}s`;
-  const reasons: string[] = [];
-  for (const node of url) {
-    try {
-      return await new NodeClient(node, { token }).announceBackup(next, REQUEST);
-    } catch (error) {
-      reasons.push(`${node} ${error instanceof BadResponse ? `answered ${error.status}` : "did not answer"}`);
+type SelfTest = Pick<LogReport, "selfTestMs" | "selfTestFailed">;
+
+interface ReporterOptions {
+  readonly connection: () => Connection;
+  readonly everyMs: number;
+  readonly follower: LogFollower;
+  readonly copy: RemoteCopy;
+  /** When the current cluster's latest backup was saved, by the schedule's clock; undefined if it has none. */
+  readonly savedAt: () => number | undefined;
+  readonly terminal: Terminal;
+}
+
+export class BackupReporter {
+  readonly #options: ReporterOptions;
+  #selfTest: SelfTest = {};
+  #hasSaved = false;
+  /** The completion of the backup from which the stored due time was derived; 0 for no backup. */
+  #announcedFor: number | undefined;
+  #announceDueMs = 0;
+  #hasAnnounceFailed = false;
+  #reportDueMs = 0;
+  #coverage = { copiedUntil: 0, shippedUntil: 0 };
+
+  constructor(options: ReporterOptions) {
+    this.#options = options;
+  }
+
+  onBackupSaved(): void {
+    this.#hasSaved = true;
+    this.#reportDueMs = 0;
+  }
+
+  onSelfTest(result: SelfTest): void {
+    this.#selfTest = result;
+    this.#reportDueMs = 0;
+  }
+
+  /** The due time goes first, because storing it removes the report on the log. */
+  async run(stop: AbortSignal): Promise<void> {
+    for (; !stop.aborted; await pause(CHECK_MS, stop)) {
+      await this.#announce(stop);
+      await this.#reportLog(stop);
     }
   }
-  terminal.error(
-    "(the backup schedule was not recorded, so no alert will fire if the next backup is missed: " +
-      `${reasons.join(", ")})`,
-  );
+
+  /** Sends the reports that the stop has interrupted. */
+  async finish(): Promise<void> {
+    const signal = AbortSignal.timeout(LAST_REPORT_MS);
+    await this.#announce(signal);
+    await this.#reportLog(signal);
+  }
+
+  /** Tells the cluster when the next backup is due, at the start and after each backup. With `--then`, only sent backups count. */
+  async #announce(signal: AbortSignal): Promise<void> {
+    const { connection, follower, copy, savedAt, terminal } = this.#options;
+    // A cluster that is not known to be the directory's must keep its due time, or its alert would end.
+    if (follower.stranger !== undefined || (follower.source === undefined && !this.#hasSaved)) return;
+    const completedAt = (copy.backupQueue === undefined ? savedAt() : copy.latestBackup?.completedAt) ?? 0;
+    if (completedAt === this.#announcedFor || performance.now() < this.#announceDueMs) return;
+    this.#reportDueMs = 0;
+    const { url: urls, token } = connection();
+    const reasons: string[] = [];
+    for (const url of urls) {
+      try {
+        await this.#storeDueTime(new NodeClient(url, { token }), completedAt, signal);
+        this.#announcedFor = completedAt;
+        this.#hasAnnounceFailed = false;
+        return;
+      } catch (error) {
+        if (signal.aborted) return;
+        reasons.push(
+          `${url} ${error instanceof BadResponse ? `answered ${error.status}` : "did not answer"}`,
+        );
+      }
+    }
+    if (!this.#hasAnnounceFailed)
+      terminal.error(
+        "(the backup schedule was not recorded, so no alert will fire if the next backup is missed: " +
+          `${reasons.join(", ")})`,
+      );
+    this.#hasAnnounceFailed = true;
+    this.#announceDueMs = performance.now() + RETRY_MS;
+  }
+
+  /** The time is sent as a duration, because this machine's clock may differ from the cluster's. */
+  async #storeDueTime(node: NodeClient, completedAt: number, signal: AbortSignal): Promise<void> {
+    const { everyMs, copy } = this.#options;
+    const request = { ...REQUEST, signal };
+    let leftMs = completedAt + everyMs + ALERT_GRACE_MS - Date.now();
+    if (leftMs <= 0) {
+      // A copy without a backup cannot be restored, so it gets no grace period.
+      leftMs = completedAt === 0 && copy.backupQueue === undefined ? ALERT_GRACE_MS : 1;
+      // Only a backup postpones the due time, or a schedule that keeps restarting would never be overdue.
+      const { due } = await node.backupStatus(request);
+      if (due !== undefined && Date.parse(due) <= Date.now() + leftMs) return;
+    }
+    await node.announceBackup(`${Math.ceil(leftMs)}ms`, request);
+  }
+
+  async #reportLog(signal: AbortSignal): Promise<void> {
+    const { follower, copy } = this.#options;
+    const shippedUntil = copy.restorableUntil;
+    const before = this.#coverage;
+    this.#coverage = { copiedUntil: follower.copiedUntil ?? 0, shippedUntil: shippedUntil ?? 0 };
+    // The nodes must not keep promising more than a restore would get.
+    if (this.#coverage.copiedUntil < before.copiedUntil || this.#coverage.shippedUntil < before.shippedUntil)
+      this.#reportDueMs = 0;
+    if (performance.now() < this.#reportDueMs) return;
+    this.#reportDueMs = performance.now() + REPORT_MS;
+    if (await reportLog(follower, { shippedUntil, ...this.#selfTest }, signal)) return;
+    this.#reportDueMs = signal.aborted ? 0 : Math.min(this.#reportDueMs, performance.now() + RETRY_MS);
+  }
 }
 
 /** A node without a cluster secret accepts no reports, so an early retry is useless. */
@@ -46,7 +146,7 @@ export async function raiseAlert(node: NodeClient): Promise<boolean> {
 }
 
 /** Returns false if the report should be retried soon. A failure needs no message, because the follower reports its cause. */
-export async function reportLog(
+async function reportLog(
   { source, stranger, strangerNode, copiedUntil }: LogFollower,
   details: Omit<LogReport, "copiedUntil">,
   signal: AbortSignal,

@@ -1,11 +1,16 @@
-/** A running backup schedule. It copies the log, makes full backups, and reports to the cluster, all concurrently. */
+/** A running backup schedule. It copies the log, makes full backups, sends both elsewhere, and reports to the cluster, all concurrently. */
 
-import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { formatTimeSpan } from "../../base/index.ts";
-import { type LogReport, NodeClient } from "../../client/index.ts";
-import { formatBackupName, type LogWriter, type StoredBackup, type Stretch } from "../../node/index.ts";
+import { NodeClient } from "../../client/index.ts";
+import {
+  findBackupTime,
+  formatBackupName,
+  type LogWriter,
+  type StoredBackup,
+  type Stretch,
+} from "../../node/index.ts";
 import {
   type BACKUP_OPTIONS,
   type CheckedBackup,
@@ -22,23 +27,21 @@ import {
   systemReason,
   type Terminal,
 } from "../shared/index.ts";
+import { markSaved, readSavedAt } from "./backup-completion.ts";
 import type { Retention } from "./backup-pruning.ts";
-import { announce, raiseAlert, reportLog } from "./backup-reports.ts";
+import { BackupReporter, raiseAlert } from "./backup-reports.ts";
 import { checkBackupSpace } from "./backup-space.ts";
 import { BackupTimer } from "./backup-timer.ts";
 import { testReplay, testRestore } from "./backup-verification.ts";
 import { BackupVolume } from "./backup-volume.ts";
 import { LogFollower, STRANGER_REASONS, type Stranger } from "./log-follower.ts";
 import { LogHistory } from "./log-history.ts";
-import { LogShipper } from "./log-shipper.ts";
 import { LogSources } from "./log-sources.ts";
 import { pause } from "./pause.ts";
-import { runPostCommand } from "./post-command.ts";
+import { RemoteCopy } from "./remote-copy.ts";
 
 /** How often the loops check whether their next step is due. */
 const CHECK_MS = 250;
-const REPORT_MS = 60_000;
-const REPORT_RETRY_MS = 5_000;
 /** How often the nodes' metrics are read, for the size of the state and of their disks. */
 const INSPECT_MS = 60_000;
 /** The self-test waits at most this long for the log's copy to reach the new backup. */
@@ -50,7 +53,7 @@ export interface ScheduleDirectory {
   readonly folder: string;
   readonly writer: LogWriter;
   readonly backups: readonly StoredBackup[];
-  readonly lastStretch: Stretch | undefined;
+  readonly stretches: readonly Stretch[];
 }
 
 interface ScheduleOptions extends Retention {
@@ -67,49 +70,74 @@ export class BackupSchedule {
   readonly #history: LogHistory;
   readonly #volume: BackupVolume;
   readonly #follower: LogFollower;
-  readonly #shipper: LogShipper | undefined;
+  readonly #copy: RemoteCopy;
+  readonly #reporter: BackupReporter;
   readonly #timer: BackupTimer;
-  #selfTest: Pick<LogReport, "selfTestMs" | "selfTestFailed"> = {};
-  #reportDueMs = 0;
+  /** When the directory's latest backup was saved. */
+  #savedAt: number | undefined;
 
-  constructor(options: ScheduleOptions, { folder, writer, backups, lastStretch }: ScheduleDirectory) {
+  constructor(options: ScheduleOptions, { folder, writer, backups, stretches }: ScheduleDirectory) {
     const { reload, terminal, everyMs, keep } = options;
     this.#options = options;
     this.#folder = folder;
     this.#stop = options.stop.signal;
     // A backup that a wrong clock has dated in the future must not delay the next one.
     const past = backups.filter(({ createdAt }) => createdAt <= Date.now());
-    const history = new LogHistory(past.length > 0 ? past : backups, lastStretch);
+    const history = new LogHistory(past.length > 0 ? past : backups, stretches.at(-1));
     this.#history = history;
-    this.#volume = new BackupVolume({ folder, history, terminal, everyMs, keep });
-    const { logCommand: command } = reload().values;
-    this.#shipper =
-      command === undefined ? undefined : new LogShipper({ folder, command, terminal, stop: this.#stop });
+    const { postCommand: backupCommand, logCommand, timeout: backupTimeoutMs } = reload().values;
+    const copy = new RemoteCopy({
+      ...{ folder, backups, stretches, history, backupCommand, backupTimeoutMs, logCommand, terminal },
+      stop: this.#stop,
+    });
+    this.#copy = copy;
+    const isUnsent = copy.isUnsent.bind(copy);
+    this.#volume = new BackupVolume({ folder, history, terminal, everyMs, keep, isUnsent });
     this.#follower = new LogFollower({
       ...{ folder, terminal, history, writer },
       sources: new LogSources(() => reload().values),
       reserve: (bytes) => this.#volume.reserveFrame(bytes),
-      shippedUntil: () => this.#shipper?.shippedUntil,
-      onFinished: () => void this.#shipper?.ship(),
+      shippedUntil: () => copy.restorableUntil,
+      onFinished: () => copy.logQueue?.wake(),
     });
-    const lastAt = past.at(-1)?.createdAt;
+    this.#reporter = new BackupReporter({
+      ...{ everyMs, copy, terminal },
+      connection: () => reload().values,
+      follower: this.#follower,
+      savedAt: () => history.backup && this.#savedAt,
+    });
+    const last = past.at(-1);
+    const lastAt = last?.createdAt;
+    this.#savedAt = last && readSavedAt(last);
     if (history.backup !== undefined && lastAt !== undefined) this.#follower.recordBackupTime(lastAt);
     const waitMs = Math.max(0, (lastAt ?? Number.NEGATIVE_INFINITY) + everyMs - Date.now());
     this.#timer = new BackupTimer(everyMs, performance.now() + waitMs);
   }
 
   async run(): Promise<void> {
-    void this.#shipper?.ship();
+    const { backupQueue, logQueue } = this.#copy;
+    if (logQueue !== undefined && backupQueue === undefined)
+      this.#options.terminal.error(
+        "Warning: a log cannot be restored without a backup, so the copy of --then-log raises an alert. Add --then.",
+      );
+    backupQueue?.wake();
+    logQueue?.wake();
     // The log is followed first, so that it has no gap after the backup.
     await this.#follower.poll(this.#stop);
-    const loops = [this.#makeBackups(), this.#follower.run(this.#stop), this.#report(), this.#inspectNodes()];
+    const loops = [
+      this.#makeBackups(),
+      this.#follower.run(this.#stop),
+      this.#reporter.run(this.#stop),
+      this.#inspectNodes(),
+    ];
     try {
       await Promise.all(loops);
     } finally {
       this.#options.stop.abort();
       await Promise.allSettled(loops);
+      await Promise.all([backupQueue?.drain(), logQueue?.drain()]);
     }
-    await this.#shipper?.ship();
+    await this.#reporter.finish();
   }
 
   #nodes(): NodeClient[] {
@@ -121,16 +149,6 @@ export class BackupSchedule {
     while (!this.#stop.aborted) {
       await this.#volume.inspectNodes(this.#nodes(), this.#stop);
       await pause(INSPECT_MS, this.#stop);
-    }
-  }
-
-  async #report(): Promise<void> {
-    for (; !this.#stop.aborted; await pause(CHECK_MS, this.#stop)) {
-      if (performance.now() < this.#reportDueMs) continue;
-      this.#reportDueMs = performance.now() + REPORT_MS;
-      const details = { shippedUntil: this.#shipper?.shippedUntil, ...this.#selfTest };
-      if (!(await reportLog(this.#follower, details, this.#stop)))
-        this.#reportDueMs = Math.min(this.#reportDueMs, performance.now() + REPORT_RETRY_MS);
     }
   }
 
@@ -168,8 +186,6 @@ export class BackupSchedule {
     if (saved === undefined) return this.#timer.failed(beganMs);
     this.#timer.saved(beganMs, hadGap);
     const { backup, file } = saved;
-    await this.#attempt(() => this.#handOver(file));
-    this.#reportDueMs = 0;
     const hasPassed = await this.#attempt(() => this.#testReplay(backup, file));
     await this.#attempt(() => this.#volume.prune(backup.meta.index, hasPassed === true));
   }
@@ -193,7 +209,7 @@ export class BackupSchedule {
       await this.#volume.beginBackup(follower.source !== undefined);
       await Promise.all(this.#nodes().map((node) => checkBackupSpace(node, this.#folder, this.#stop)));
       if (this.#stop.aborted) return undefined;
-      const time = follower.source?.page.time || Date.now();
+      const time = follower.source?.page.time;
       const source = await copyState(reload(), part, { terminal, stop: this.#stop });
       const backup = await testRestore(part, this.#folder);
       const verdict = follower.stranger ?? this.#history.judgeBackup(backup);
@@ -201,9 +217,14 @@ export class BackupSchedule {
         await raiseAlert(source);
         throw this.#refuse(verdict);
       }
+      const savedAt = markSaved(part);
       publishFile(part, file);
+      this.#savedAt = savedAt;
       this.#history.addBackup(backup);
-      follower.recordBackupTime(time);
+      // A node that is cut off from the others reports no time, and its backup may lack recent writes.
+      follower.recordBackupTime(time || findBackupTime(this.#folder, backup));
+      this.#copy.backupQueue?.wake();
+      this.#reporter.onBackupSaved();
       printManifest(backup, file, { json: reload().values.json, terminal });
       await recordBackup(source, backup, terminal);
       return { backup, file };
@@ -213,19 +234,9 @@ export class BackupSchedule {
     }
   }
 
-  /** If the --then command fails, the due time stays, so that the alert fires. */
-  async #handOver(file: string): Promise<void> {
-    const { reload, everyMs, terminal } = this.#options;
-    const { postCommand: command } = reload().values;
-    if (command !== undefined)
-      await runPostCommand(file, { option: "--then", command }, terminal, this.#stop);
-    await announce(reload().values, everyMs, terminal);
-  }
-
   /** Returns false if the test was interrupted, and true even if there was no log to replay. */
   async #testReplay({ verified, meta }: CheckedBackup, file: string): Promise<boolean> {
-    // The --then command may have moved the file.
-    if (!verified || !existsSync(file)) return true;
+    if (!verified) return true;
     const isWaiting = (): boolean =>
       this.#follower.source !== undefined &&
       this.#follower.isCopying &&
@@ -238,17 +249,15 @@ export class BackupSchedule {
       const result = await testReplay(file, this.#folder, this.#stop);
       if (result !== "equal") return result === "uncovered";
       const selfTestMs = Math.ceil(performance.now() - beganMs);
-      this.#selfTest = { selfTestMs, selfTestFailed: false };
+      this.#reporter.onSelfTest({ selfTestMs, selfTestFailed: false });
       if (!this.#options.reload().values.json)
         this.#options.terminal.out(
           `the previous backup and the log replay to the same digest in ${formatTimeSpan(selfTestMs)}`,
         );
       return true;
     } catch (error) {
-      this.#selfTest = { selfTestFailed: true };
+      this.#reporter.onSelfTest({ selfTestFailed: true });
       throw error;
-    } finally {
-      this.#reportDueMs = 0;
     }
   }
 }

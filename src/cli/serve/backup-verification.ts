@@ -57,6 +57,9 @@ export async function testReplay(
     return await withScratch(folder, replay);
   } catch (error) {
     if (stop.aborted) return "stopped";
+    // The --then command runs meanwhile, and may move a backup away.
+    const cause = error instanceof Error ? (error.cause as NodeJS.ErrnoException | undefined) : undefined;
+    if (cause?.code === "ENOENT" && cause.path?.endsWith(".backup")) return "uncovered";
     throw commandFailure(
       `The previous backup and the log could not be replayed into ${file}, so nothing was pruned.`,
       systemReason(error),

@@ -4,20 +4,16 @@ import { rm, stat } from "node:fs/promises";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { formatBytes } from "../../base/index.ts";
 import type { NodeClient } from "../../client/index.ts";
-import {
-  inspectLog,
-  type LogFile,
-  listLogNames,
-  listStoredBackups,
-  type StoredBackup,
-} from "../../node/index.ts";
+import { inspectLog, type LogFile, listLogNames, listStoredBackups } from "../../node/index.ts";
 import type { Terminal } from "../shared/index.ts";
 import {
   type Inventory,
   listExpired,
   listLogsBefore,
+  listOutdated,
   listSurplus,
   type Retention,
+  type StoredFile,
   selectOwn,
 } from "./backup-pruning.ts";
 import { COPIES, fetchDisk, hasSameFreeSpace, measureDisk } from "./backup-space.ts";
@@ -30,12 +26,11 @@ const TEST_SPARE_BYTES = { fixed: 3_145_728, copyMax: 16_777_216 } as const;
 /** The listing lets the log be copied after reading this many headers. */
 const HEADERS_PER_TURN = 200;
 
-type StoredFile = StoredBackup | LogFile;
-
 interface VolumeOptions extends Retention {
   readonly folder: string;
   readonly history: LogHistory;
   readonly terminal: Terminal;
+  readonly isUnsent: (file: StoredFile) => boolean;
 }
 
 async function sumSizes(files: readonly StoredFile[]): Promise<number> {
@@ -88,10 +83,7 @@ export class BackupVolume {
     const floorBytes = Math.max(0, ...this.#neighbors.values()) + marginBytes;
     if (!(freeBytes < floorBytes + bytes)) return;
     // The extra room saves listing the directory for every frame.
-    await this.#deleteUntil(
-      listLogsBefore(await this.#listOwn(), this.#neededFrom),
-      floorBytes + bytes + marginBytes / 2,
-    );
+    await this.#deleteOldFiles(await this.#listOwn(), floorBytes + bytes + marginBytes / 2);
     if ((await this.#measure()).freeBytes < floorBytes + bytes)
       throw new Error(`the disk is too full, and ${formatBytes(floorBytes)} must stay free`);
   }
@@ -107,7 +99,7 @@ export class BackupVolume {
     const spareBytes = TEST_SPARE_BYTES.fixed + Math.min(copyBytes, TEST_SPARE_BYTES.copyMax);
     const neededBytes = Math.max(COPIES * copyBytes + spareBytes, ...this.#neighbors.values());
     const oldLogs = listLogsBefore(own, this.#neededFrom);
-    await this.#deleteUntil(oldLogs, neededBytes + (await this.#measure()).marginBytes);
+    await this.#deleteOldFiles(own, neededBytes + (await this.#measure()).marginBytes);
     await this.#deleteUntil(listSurplus(own, this.#options.keep), neededBytes);
     const recentLogs = own.logs.filter((file) => !oldLogs.includes(file));
     const { freeBytes } = await this.#measure();
@@ -126,8 +118,16 @@ export class BackupVolume {
   async prune(latestIndex: number, hasPassed: boolean): Promise<void> {
     this.#neededFrom = latestIndex;
     if (!hasPassed) return;
-    for (const file of listExpired(await this.#listOwn(), this.#options, latestIndex, Date.now()))
+    const own = await this.#listOwn();
+    for (const file of listExpired(own, this.#options, latestIndex, Date.now(), this.#options.isUnsent))
       await this.#delete(file);
+  }
+
+  /** The backups that are kept only because they are unsent go first, so that a failing `--then` does not cost the log. */
+  async #deleteOldFiles(own: Inventory, wantedBytes: number): Promise<void> {
+    const unsent = listOutdated(own, this.#options, Date.now()).filter(this.#options.isUnsent);
+    await this.#deleteUntil(unsent, wantedBytes);
+    await this.#deleteUntil(listLogsBefore(own, this.#neededFrom), wantedBytes);
   }
 
   async #measure(): Promise<{ readonly freeBytes: number; readonly marginBytes: number }> {

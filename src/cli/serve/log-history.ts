@@ -60,11 +60,11 @@ export class LogHistory {
     }
     if (
       newest !== undefined &&
-      (this.#isCurrent(backupOrigin(newest.manifest)) || newest.createdAt > (lastFile?.createdAt ?? 0))
+      (this.isCurrent(backupOrigin(newest.manifest)) || newest.createdAt > (lastFile?.createdAt ?? 0))
     )
       this.addBackup(newest.manifest);
     this.#former.push(
-      ...backups.map(({ manifest }) => backupOrigin(manifest)).filter((origin) => !this.#isCurrent(origin)),
+      ...backups.map(({ manifest }) => backupOrigin(manifest)).filter((origin) => !this.isCurrent(origin)),
     );
   }
 
@@ -87,7 +87,7 @@ export class LogHistory {
     return this.#backup !== undefined && this.#backup.index < this.#droppedThrough;
   }
 
-  #isCurrent(origin: Origin): boolean {
+  isCurrent(origin: Origin): boolean {
     return this.#position !== undefined && relate(this.#position, origin) === "same";
   }
 
@@ -130,7 +130,7 @@ export class LogHistory {
   }
 
   beginStretch(start: Position): void {
-    if (this.#position !== undefined && !this.#isCurrent(start)) {
+    if (this.#position !== undefined && !this.isCurrent(start)) {
       this.#former.push(this.#position);
       this.#backup = undefined;
       this.#droppedThrough = 0;
@@ -141,7 +141,7 @@ export class LogHistory {
 
   addBackup(backup: BackupManifest): void {
     const position = backupPosition(backup);
-    if (!this.#isCurrent(position)) this.beginStretch(position);
+    if (!this.isCurrent(position)) this.beginStretch(position);
     this.#backup = position;
   }
 

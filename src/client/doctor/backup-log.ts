@@ -1,6 +1,6 @@
 /** Judges the copy of the log that a backup schedule makes. The thresholds are those of the alerts. */
 
-import { formatTimeSpan, type MetricsText } from "../../base/index.ts";
+import { formatTimeSpan, formatTimeSpanUp, type MetricsText } from "../../base/index.ts";
 import type { BackupStatus } from "../index.ts";
 import type { Finding } from "./finding.ts";
 
@@ -8,6 +8,8 @@ export type BackupLog = NonNullable<BackupStatus["log"]>;
 
 /** A node that the schedule does not poll learns of its progress once a minute, and `--then-log` gets a file once a minute. */
 const LAG_MS_MAX = 300_000;
+/** The lag of a copy that cannot be restored counts from 1970. No real lag reaches these 31 years. */
+const UNRESTORABLE_LAG_MS = 1e12;
 const SELF_TEST_MS_MAX = 900_000;
 
 export function parseBackupLog(metrics: MetricsText): BackupLog | undefined {
@@ -32,15 +34,18 @@ export function findLatestBackupLog(
   return nodes.flatMap(({ backupLog }) => backupLog ?? []).sort((a, b) => a.lagMs - b.lagMs)[0];
 }
 
-/** Rounds up, because the figure is an upper limit. */
-export function formatLoss(ms: number): string {
-  return formatTimeSpan(Math.ceil(ms / 1_000) * 1_000);
+/** Returns how many ms of writes a restore of the copy would lose at most; undefined if there is no copy, or it cannot be restored. */
+export function findCopyLoss({ shippedLagMs }: BackupLog): number | undefined {
+  return shippedLagMs !== undefined && shippedLagMs <= UNRESTORABLE_LAG_MS ? shippedLagMs : undefined;
 }
 
-export function describeBackupLog({ lagMs, shippedLagMs }: BackupLog): string {
+export function describeBackupLog(log: BackupLog): string {
+  const copyLossMs = findCopyLoss(log);
   const shipped =
-    shippedLagMs === undefined ? "" : `, or ${formatLoss(shippedLagMs)} from the copy of --then-log`;
-  return `A restore of the backups would lose at most ${formatLoss(lagMs)} of writes${shipped}.`;
+    copyLossMs === undefined
+      ? ""
+      : `, or ${formatTimeSpanUp(copyLossMs)} from the copy of --then and --then-log`;
+  return `A restore of the schedule's directory would lose at most ${formatTimeSpanUp(log.lagMs)} of writes${shipped}.`;
 }
 
 export function backupLogFindings({
@@ -60,13 +65,20 @@ export function backupLogFindings({
   if (lagMs > LAG_MS_MAX)
     warn({
       code: "backup-log-behind",
-      what: `The log is not being copied, so a restore would lose up to ${formatLoss(lagMs)} of writes.`,
+      what: `The log is not being copied, so a restore would lose up to ${formatTimeSpanUp(lagMs)} of writes.`,
       todo: "Check that raftally backup --every is running, and read its output. If you have stopped it permanently, run raftally backup --end-schedule.",
     });
-  else if (shippedLagMs > LAG_MS_MAX)
+  if (shippedLagMs > UNRESTORABLE_LAG_MS)
+    warn({
+      code: "backup-copy-incomplete",
+      what: "The copy of --then-log cannot be restored to its end, because --then has sent no backup that leads to its log.",
+      todo: "Unless a backup is being sent right now, read the output of raftally backup --every, and add or fix the --then command.",
+    });
+  // The copy of a directory that is behind is behind too.
+  else if (shippedLagMs > LAG_MS_MAX && lagMs <= LAG_MS_MAX)
     warn({
       code: "backup-log-behind",
-      what: `The copy of --then-log lacks the last ${formatLoss(shippedLagMs)} of the log.`,
+      what: `A restore of the copy of --then-log would lose up to ${formatTimeSpanUp(shippedLagMs)} of writes.`,
       todo: "Read the output of raftally backup --every, and fix the --then-log command.",
     });
   if (selfTestFailed === true)

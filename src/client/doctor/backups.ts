@@ -23,7 +23,7 @@ function overdueFindings(nodes: readonly RespondingNode[]): readonly Finding[] {
       severity: hasOneOff ? "note" : "warning",
       about: "the cluster",
       what: `The scheduled backup is overdue by ${formatTimeSpan(overdueMs)}.${oneOff}`,
-      todo: "Check that raftally backup --every is running, and read its output. If you have stopped it permanently, run raftally backup --end-schedule.",
+      todo: "Check that raftally backup --every is running, and read its output. With --then, a backup counts once it is sent. If you have stopped the schedule permanently, run raftally backup --end-schedule.",
       section: "Back up and restore",
     },
   ];

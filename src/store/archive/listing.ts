@@ -7,7 +7,7 @@ import { inspectBackup } from "../snapshots/backup-read.ts";
 import type { BackupManifest } from "../types.ts";
 import { type LogName, parseBackupName, parseLogName } from "./file-names.ts";
 import { advanceEnd, decodeLog, type Frame, type LogEnd, type LogStart } from "./log-format.ts";
-import { relate } from "./origin.ts";
+import { backupOrigin, relate } from "./origin.ts";
 
 /** This is enough for the header of a cluster with a hundred past and present members. */
 const HEADER_READ_BYTES = 4_096;
@@ -89,7 +89,7 @@ export function inspectLog(file: NamedLog): LogFile | undefined {
   return content && { ...file, start: content.start, end: file.end ?? content.end };
 }
 
-function continues({ start, end }: Stretch, next: LogStart): boolean {
+export function continuesStretch({ start, end }: Pick<Stretch, "start" | "end">, next: LogStart): boolean {
   return (
     end.index === next.index &&
     end.chain === next.chain &&
@@ -103,7 +103,7 @@ export function listStretches(folder: string): Stretch[] {
   const stretches: { start: LogStart; end: LogEnd; files: LogFile[] }[] = [];
   for (const file of listLogNames(folder).flatMap((name) => inspectLog(name) ?? [])) {
     const last = stretches.at(-1);
-    if (last !== undefined && continues(last, file.start)) {
+    if (last !== undefined && continuesStretch(last, file.start)) {
       last.files.push(file);
       last.end = advanceEnd(last.end, file.end);
     } else stretches.push({ start: file.start, end: file.end, files: [file] });
@@ -124,4 +124,21 @@ export function readFrames(file: LogFile, through: number = Number.POSITIVE_INFI
   const intact = frames.at(-1)?.index ?? file.start.index;
   if (intact >= through) return frames;
   throw new BackupError("damaged", `${file.path} is damaged, cut or deleted after log index ${intact}.`);
+}
+
+/**
+ * Returns the last cluster time at which the log had not gone beyond the backup, which thus has every write that was acknowledged
+ * before it. Returns 0 if the directory has no such log. Throws like {@link inspectLog}.
+ */
+export function findBackupTime(folder: string, backup: BackupManifest): number {
+  const { index } = backup.meta;
+  for (const name of listLogNames(folder).toReversed()) {
+    const start = inspectLog(name)?.start;
+    if (start === undefined || start.index > index || relate(start, backupOrigin(backup)) !== "same")
+      continue;
+    const { frames = [] } = decodeLog(readListed(name), name.path) ?? {};
+    const frame = frames.findLast((one) => one.index <= index && one.time > 0);
+    if (frame !== undefined) return frame.time;
+  }
+  return 0;
 }

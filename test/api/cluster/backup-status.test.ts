@@ -1,4 +1,6 @@
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
+import type { BackupStatus } from "../../../src/client/index.ts";
+import type { LogCoverage } from "../../../src/node/service/index.ts";
 import { type Bench, expectRefusal, get, makeBench, OPERATOR } from "../kits/kit.ts";
 
 async function put(bench: Bench, path: string, body: object, token = OPERATOR): Promise<Response> {
@@ -79,4 +81,19 @@ it("a report on the log shows in the status and the metrics, survives a one-off 
   ]);
   await put(bench, "/v1/backup", { next: "7h" });
   expect(await readMetrics()).toEqual([]);
+});
+
+it("the newer of the stored and the polled report decides the copy's lag, even if the older one promises more", async () => {
+  const bench = makeBench();
+  const now = Date.now();
+  const measures = await bench.service.telemetry.measures();
+  const readLag = async (polled: LogCoverage, stored: LogCoverage): Promise<number | undefined> => {
+    vi.spyOn(bench.service.telemetry, "measures").mockResolvedValue({ ...measures, logCoverage: polled });
+    await put(bench, "/v1/backup/log", stored);
+    return ((await readStatus(bench)) as BackupStatus).log?.shippedLagMs;
+  };
+  const older = { copiedUntil: now - 1_000, shippedUntil: now - 1_000 };
+  const newer = { copiedUntil: now, shippedUntil: 0 };
+  expect(await readLag(older, newer)).toBeGreaterThan(now / 2);
+  expect(await readLag(newer, older)).toBeGreaterThan(now / 2);
 });

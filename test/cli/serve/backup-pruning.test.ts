@@ -3,10 +3,17 @@ import { type Inventory, listExpired, selectOwn } from "../../../src/cli/serve/b
 import { backup, EMPTIED, GROWN, HOUR_MS, logFile, RESTORED, SHOP } from "./schedule-samples.ts";
 
 /** With `--every 1h --keep 2`, just after the backup of hour 3. */
-function prune(inventory: Inventory, origin = SHOP, latestIndex = 30): string[] {
+function prune(
+  inventory: Inventory,
+  origin = SHOP,
+  latestIndex = 30,
+  unsent: readonly string[] = [],
+): string[] {
   const now = 3 * HOUR_MS;
   const own = selectOwn(inventory, origin, now);
-  return listExpired(own, { keep: 2, everyMs: HOUR_MS }, latestIndex, now).map(({ path }) => path);
+  return listExpired(own, { keep: 2, everyMs: HOUR_MS }, latestIndex, now, ({ path }) =>
+    unsent.includes(path),
+  ).map(({ path }) => path);
 }
 
 const BACKUPS = [backup(10, 1), backup(20, 2), backup(30, 3)];
@@ -21,6 +28,11 @@ describe("the pruning of a schedule's directory", () => {
   it("keeps a regular backup and its log when backups after gaps make it surplus", () => {
     const backups = [backup(20, 2), backup(26, 2.5), backup(28, 2.8), backup(30, 3)];
     expect(prune({ backups, logs: LOGS })).toEqual(["log 19"]);
+  });
+
+  it("keeps an unsent backup with its log, and an unsent log file", () => {
+    expect(prune({ backups: BACKUPS, logs: LOGS }, SHOP, 30, ["backup 10"])).toEqual([]);
+    expect(prune({ backups: BACKUPS, logs: LOGS }, SHOP, 30, ["log 19"])).toEqual(["backup 10"]);
   });
 
   it("keeps the last backups however old they are", () => {

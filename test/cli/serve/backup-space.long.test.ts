@@ -3,7 +3,7 @@
 import { execFileSync, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { readdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
+import { readdirSync, renameSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, it, onTestFinished, type TestContext } from "vitest";
@@ -241,4 +241,23 @@ it("on a volume that is too small for all files, the log deletes its files befor
   await until(() => kit.SAVED.test(schedule.text()), "a backup");
   expect(schedule.text()).toMatch(/backups up to/);
   expect(kit.listFiles(volume, ".backup")).not.toContain(backups[0]);
+});
+
+it("on a full volume, the log gets the room of the old backups that a failing --then has not sent", {
+  timeout: 300_000,
+}, async (context) => {
+  const volume = mountDisk(context, 16);
+  const cluster = await kit.startCluster({ size: 1 });
+  const flags = ["--every", "1s", "--keep", "1", "--then", "false"];
+  const first = kit.startSchedule(volume, cluster.urls, ...flags);
+  await until(() => kit.countMatches(first, kit.SAVED) >= 3, "three backups");
+  await kit.stopSchedule(first);
+  const [oldest, ...others] = kit.listFiles(volume, ".backup");
+  expect(others.length).toBeGreaterThanOrEqual(2);
+  // This backup is outdated even with a longer --every, which starts no backup that would make room.
+  renameSync(join(volume, oldest ?? ""), join(volume, "raftally-2020-01-01T00-00-00Z.backup"));
+  fill(volume, 0);
+  const second = kit.startSchedule(volume, cluster.urls, "--keep", "1", "--then", "false");
+  await second.until(/backups up to/);
+  expect(kit.listFiles(volume, ".backup")).toEqual(others);
 });

@@ -6,6 +6,7 @@ import {
   existsSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
@@ -158,15 +159,16 @@ describe("a backup schedule", { timeout: 600_000 }, () => {
     await stopSchedule(first);
     const { path } = defined(listLogNames(folder)[0], "a log file");
     writeFileSync(path, readFileSync(path).subarray(0, -60));
+    // The backup is due at once, and the next one only in six hours.
+    const backup = join(folder, defined(listFiles(folder, ".backup")[0], "a backup"));
+    renameSync(backup, join(folder, "raftally-2020-01-01T00-00-00Z.backup"));
     const before = Object.keys(readAll(folder));
-    const hold = join(makeFolder(), "hold");
-    // The command holds up the second backup, and thus its test.
-    const then = `if [ -e ${hold} ]; then while [ -e ${hold} ]; do sleep 0.1; done; else touch ${hold}; fi`;
-    const schedule = startSchedule(folder, cluster.urls, "--every", "1s", "--keep", "1", "--then", then);
-    await schedule.until(/could not be replayed/);
+    const second = startSchedule(folder, cluster.urls, "--keep", "1");
+    await second.until(/could not be replayed/);
     await until(async () => (await readFindings(cluster)).includes("backup-self-test-failed"), "the warning");
+    await stopSchedule(second);
     expect(Object.keys(readAll(folder))).toEqual(expect.arrayContaining(before));
-    rmSync(hold);
+    startSchedule(folder, cluster.urls, "--every", "1s", "--keep", "1");
     await until(() => !existsSync(path), "the pruning");
   });
 
@@ -215,7 +217,7 @@ describe("a backup schedule", { timeout: 600_000 }, () => {
     await runOnce((text) => until(() => SAVED.test(text()), "a backup"));
     await runOnce(async () => undefined);
     await runOnce(async (text) => {
-      await until(() => text().includes("--then-log"), "a failure");
+      await until(() => text().includes("will be retried"), "a failure");
       writeFileSync(join(scratch, "up"), "");
       await until(() => existsSync(join(scratch, "list")), "a retry");
     });

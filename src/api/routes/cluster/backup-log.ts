@@ -15,7 +15,8 @@ import { uncached } from "../respond.ts";
 import { count } from "./backup.ts";
 
 const COPIED_UNTIL = "The cluster time up to which the schedule's directory can be restored, in Unix ms";
-const SHIPPED_UNTIL = "The cluster time up to which `--then-log` has accepted the log, in Unix ms";
+const SHIPPED_UNTIL =
+  "The cluster time up to which the copy of `--then` and `--then-log` can be restored, in Unix ms, or 0 if no backup in it leads to its log";
 
 function optionalNumber(description: string) {
   return wholeNumber(0, Number.MAX_SAFE_INTEGER)
