@@ -7,6 +7,7 @@ import type { Page } from "playwright-core";
 import { afterAll, afterEach, expect, it, onTestFinished } from "vitest";
 import { NodeClient, RaftallyClient } from "../../src/client/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
+import { start } from "../cli/processes.ts";
 import { raftally } from "../cli/terminal.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 import { Authority } from "../support/certificates.ts";
@@ -272,4 +273,24 @@ it("explains an outage on each card in one sentence, without the client's attemp
       /http:|fetch|attempt|[A-Z]_[A-Z]/,
     );
   }
+});
+
+it("judges the backups of a node that shows the past by that node's clock", {
+  timeout: 300_000,
+}, async (context) => {
+  await stage.begin(context);
+  const startDev = async (...flags: string[]): Promise<{ url: string; token: string }> =>
+    JSON.parse((await start(["dev", "--port", "0", "--json", ...flags]).until(/^\{"url".*$/m))[0]);
+  const real = await startDev("--secret", SECRET);
+  const node = new NodeClient(real.url, { token: operatorToken(SECRET) });
+  const file = temporaryFile("past.backup");
+  await node.announceBackup("20s");
+  await operate(real.url, `backup ${file}`);
+  const { due = "" } = await node.backupStatus();
+  const { url, token } = await startDev("--from-backup", file);
+  await until(() => Date.now() > Date.parse(due), "the real backup is overdue");
+
+  const { page } = await stage.open(`${url}/operations`);
+  await signIn(page, token);
+  await page.locator("#backups-card", { hasText: /Next backup.*Within/ }).waitFor();
 });

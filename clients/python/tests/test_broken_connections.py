@@ -23,7 +23,7 @@ pytestmark = pytest.mark.anyio
 
 DAMAGED_RECORDS = {
     "content": b"\x17\x03\x03\x00\x20" + bytes(32),
-    # OpenSSL reports this like a port that serves no TLS.
+    # Some versions of OpenSSL report this like a port that serves no TLS.
     "version": b"\x17\xfc\x03\x00\x20" + bytes(32),
 }
 
@@ -85,10 +85,11 @@ async def test_the_calls_of_a_damaged_shared_response_are_retried_and_count_once
     assert sorted(values) == list(range(1, len(values) + 1))
 
 
-def test_a_bare_tls_error_of_a_blocking_transport_is_retried(node: Node, name: str) -> None:
+@pytest.mark.parametrize("reason", ["DECRYPTION_FAILED_OR_BAD_RECORD_MAC", "WRONG_VERSION_NUMBER"])
+def test_a_bare_tls_error_of_a_blocking_transport_is_retried(node: Node, name: str, reason: str) -> None:
     def fail(forward: Callable[[], httpx.Response]) -> httpx.Response:
         forward().read()
-        raise ssl.SSLError("[SSL: DECRYPTION_FAILED_OR_BAD_RECORD_MAC]")
+        raise ssl.SSLError(f"[SSL: {reason}]")
 
     with Client(node.url, transport=Script(fail, deliver), timeout=60, attempt_timeout=30) as client:
         assert client.increment(name)["value"] == 1
