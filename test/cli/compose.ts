@@ -28,6 +28,17 @@ export interface Compose {
   readonly volumes: Readonly<Record<string, unknown>>;
 }
 
+/** Merges a service of an override file as Compose does: variables by their names, and volumes by their mount points. */
+export function overrideService(base: Service, override: Partial<Service>): Service {
+  const volumes = [...(base.volumes ?? []), ...(override.volumes ?? [])];
+  return {
+    ...base,
+    ...override,
+    environment: { ...base.environment, ...override.environment },
+    volumes: [...new Map(volumes.map((volume) => [volume.split(":")[1], volume])).values()],
+  };
+}
+
 /** @param variables - the environment of Compose. Other variables get their defaults. */
 export function readCompose(variables: Readonly<Record<string, string>> = {}): Compose {
   const text = readFileSync(new URL("../../docker-compose.yml", import.meta.url), "utf8");

@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { parse } from "yaml";
 import { defined, NODE_FLAGS } from "../../src/base/index.ts";
 import { healthCommand } from "../../src/cli/cluster/diagnostics.ts";
 import { serveCommand } from "../../src/cli/cluster/nodes.ts";
@@ -17,7 +18,7 @@ import { type Command, type ParsedBy, UsageError } from "../../src/cli/shared/co
 import { COMPOSE_SECRET } from "../../src/cli/shared/secret.ts";
 import type { SERVE_OPTIONS } from "../../src/cli/shared/serve-options.ts";
 import { parseAs } from "./arguments.ts";
-import { readCompose, type Service } from "./compose.ts";
+import { type Compose, overrideService, readCompose, type Service } from "./compose.ts";
 import { onlyText, parseDockerfile, textsOf, words } from "./dockerfile.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
@@ -332,5 +333,48 @@ describe("the manual's upgrade with Compose", () => {
     "compose up --detach --no-deps n2",
   ])("stops if docker %s fails", (failing) => {
     expect(upgrade(failing).at(-1)).toBe(failing);
+  });
+});
+
+describe("the manual's backups with Compose", () => {
+  const page = read("docs/operations/compose-backups.md");
+  const [copying, restoring] = [...page.matchAll(/```yaml\n(.*?)```/gs)].map(
+    ([, text = ""]) => parse(text.replaceAll("$$", "$"), { merge: true }) as Compose,
+  );
+  const merge = (file: Compose | undefined, name: string): Service =>
+    overrideService(defined(compose.services[name], "test: the service exists"), file?.services[name] ?? {});
+  const parseIn = (service: Service, words: readonly string[]) => {
+    const request = parseCommandLine(words, environmentOf(service));
+    return request.kind === "run" ? request.parsed : expect.fail("it is no command");
+  };
+
+  it("adds only the two copy commands to the schedule, and escapes their argument", () => {
+    const service = merge(copying, "backup");
+    const usual = backup?.command ?? [];
+    const copy = 'rclone copy "$1" remote:raftally';
+    expect(service.command).toEqual([...usual, "--then", copy, "--then-log", copy]);
+    expect(parseIn(service, service.command ?? []).command.name).toBe("backup");
+    expect(page).not.toContain('"$1"');
+  });
+
+  it("restores the schedule's volume as the node that n1 then runs", () => {
+    const service = merge(restoring, "n1");
+    const [, line = ""] = /docker compose run --rm n1 (.*) &&/.exec(page) ?? [];
+    const { command, positionals, values } = parseIn(service, line.split(" "));
+    const { id, clusterId, data, members } = configOf(service);
+    expect(command.name).toBe("restore");
+    expect(service.volumes).toContain(`backups:${positionals[0]}:ro`);
+    expect(values).toMatchObject({ id, clusterId, data, advertise: members[0]?.api });
+  });
+
+  it("lets every node join the new cluster at its old addresses, with a new ID and volume", () => {
+    for (const [name, old] of services) {
+      const service = merge(restoring, name);
+      const { id, clusterId, members, join } = configOf(service);
+      expect(members).toEqual([{ ...configOf(old).members.find((member) => member.id === name), id }]);
+      expect([clusterId, join?.as]).toEqual(["compose-2", "voter"]);
+      expect(service.volumes).toContain(`${id}:/data`);
+      expect([id in compose.volumes, id in (restoring?.volumes ?? {})]).toEqual([false, true]);
+    }
   });
 });

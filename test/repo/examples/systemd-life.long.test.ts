@@ -224,7 +224,10 @@ it("the manual's steps restore a backup of a TLS-only cluster to three nodes, wi
   await expect.poll(readLogEnd, { timeout: PATIENT_MS }).toBeGreaterThanOrEqual(index);
   for (const running of [...old, schedule]) running.child.kill("SIGKILL");
   await Promise.all([...old, schedule].map(({ ended }) => ended));
+  const rclone = localize("/var/lib/raftally/.config/rclone", 1);
+  mkdirSync(rclone, { recursive: true });
   for (const machine of INITIAL) shell(findBlock("backups", "systemctl stop"), machine);
+  expect(statSync(rclone).isDirectory()).toBe(true);
   editSettings(1, findBlock("backups", "RAFTALLY_ID=r1"));
   const printed = shell(findBlock("backups", "set -a"), 1);
   const security =
