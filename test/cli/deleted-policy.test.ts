@@ -159,8 +159,10 @@ describe("the undo of a deleted policy", () => {
   it("still works during an upgrade, and names the repair", async () => {
     const line = await deletePolicy();
     cluster.service.setVersion(RESTORED_OVERRIDES_VERSION - 1);
-    expect(await run(line)).toMatchObject({ exitCode: 0, error: expect.stringContaining("raftally rebill") });
-    await cluster.client.policies.rebill("tokens", "low", { force: true });
+    const { exitCode, error } = await run(line);
+    const [, repair = ""] = /"raftally (rebill .*?)"/.exec(error) ?? [];
+    expect(exitCode).toBe(0);
+    await run(`${repair.replace("SUBJECT", "low")} --yes`);
     expect(await readMarch("low")).toMatchObject({ overage: 70n });
   });
 });
