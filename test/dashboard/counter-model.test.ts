@@ -1,7 +1,7 @@
 /** The parts of a counter's page that need no browser: period names, ranges, input, and Redis addresses. */
 
 import { describe, expect, it } from "vitest";
-import { type Before, parseChange } from "../../src/dashboard/counters/change.ts";
+import { type Before, changeOperations, parseChange } from "../../src/dashboard/counters/change.ts";
 import { historyRange, parseSelection, shiftRange, splitKey } from "../../src/dashboard/counters/periods.ts";
 import { redisSnippet } from "../../src/dashboard/counters/snippets.ts";
 
@@ -106,4 +106,12 @@ describe("the redis-cli snippet for a counter", () => {
   ])("is not offered for a key with a Redis database prefix if %s", (_, key) => {
     expect(redisSnippet({ kind: "add", key }, target).code).toBeUndefined();
   });
+});
+
+it("guards an addition to a missing counter without a set, which a policy refuses for its periods", () => {
+  const key = "tokens:acme:2030-01";
+  expect(changeOperations({ kind: "add", by: 5n }, { key, value: 0n, revision: 0 }, "revision")).toEqual([
+    { op: "delete", key, ifRevision: 0 },
+    { key, by: 5n },
+  ]);
 });

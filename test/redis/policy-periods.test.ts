@@ -7,15 +7,17 @@ import { UsageBench } from "../api/kits/usage-kit.ts";
 import { exchange } from "./restricted.ts";
 import { serveMemory } from "./service.ts";
 
-async function start() {
+/** @param isStored - whether a check has counted in the period, or only an increment. */
+async function start(isStored = true) {
   const api = new UsageBench();
   const server = await serveMemory({ service: api.service });
   onTestFinished(async () => {
     await server.close(0);
     api.service.telemetry.close();
   });
-  await api.put("tokens", { max: 1_000, per: "month", expires: "400d" });
-  await api.limit({ policy: "tokens", subject: "acme", cost: 500 });
+  await api.put("tokens", { max: 1_000, per: "month", ...(isStored && { expires: "400d" }) });
+  if (isStored) await api.limit({ policy: "tokens", subject: "acme", cost: 500 });
+  else await api.increment("tokens:acme", { by: 500, per: "month" });
   const [key = ""] = Object.keys(await api.counters());
   const send = (...commands: string[]) =>
     exchange(server.port, commands.map((command) => `${command.replaceAll("@", key)}\r\n`).join(""));
@@ -35,7 +37,6 @@ it.for([
   "GETSET @ 1",
   "MSET @ 1",
   "INCRBYFLOAT @ 0.5",
-  "INCREX @ EX 1",
   `EVAL "return redis.call('INCR',KEYS[1])" 1 @`,
   `EVAL "return redis.call('DEL',ARGV[1])" 0 @`,
 ])("refuses %s with an error", async (command) => {
@@ -43,6 +44,40 @@ it.for([
   const { counters } = await api.get("/v1/counters");
   expect(await send(command)).toMatch(/^-POLICY_CONFLICT /);
   expect(await api.get("/v1/counters")).toMatchObject({ counters });
+});
+
+it.for([
+  "DEL @",
+  "EXPIRE @ 1",
+  "SET @ -50",
+  "SET @ text",
+  "MSET other 1 tokens:globex:2030-01 1",
+  "SETNX tokens:globex:2030-01 1",
+  "HSET tokens:globex:2030-01 field 1",
+  `EVAL "return redis.call('INCR',KEYS[1])" 1 @`,
+  `EVAL "return redis.call('INCR',KEYS[1])" 1 tokens:globex:2030-01`,
+])("refuses %s although no period is stored", async (command) => {
+  const { api, send } = await start(false);
+  const { counters } = await api.get("/v1/counters");
+  expect(await send(command)).toMatch(/^-POLICY_CONFLICT /);
+  expect(await api.get("/v1/counters")).toMatchObject({ counters });
+});
+
+it("counts the increments of code that also sets a TTL, and gives the period none", async () => {
+  const { send } = await start(false);
+  expect(await send("MULTI", "INCR @", "EXPIRE @ 1", "EXEC")).toContain("*2\r\n:501\r\n-POLICY_CONFLICT ");
+  expect(await send("INCREX @ EX 1", "TTL @")).toMatch(/:502\r\n.*:-1\r\n$/s);
+});
+
+it("deletes a string from before the policy, which blocks the checks of its period, but not in a script", async () => {
+  const { api, key, send } = await start(false);
+  await api.ok("DELETE", "/v1/policies/tokens");
+  await send("SET @ 1.5");
+  await api.put("tokens", { max: 1_000, per: "month", adopt: true });
+  expect(await send(`EVAL "return redis.call('SET',KEYS[1],-50)" 1 @`)).toMatch(/^-POLICY_CONFLICT /);
+  expect(await send("DEL @")).toBe(":1\r\n");
+  await api.limit({ policy: "tokens", subject: "acme" });
+  expect(await api.counters()).toEqual({ [key]: 1 });
 });
 
 it("increments and reads an open period, and reports failed conditions as usual", async () => {

@@ -74,6 +74,8 @@ export class PlanClients {
       for (const one of this.#webhooks.draw(this.#time)) this.#send(one);
     if (this.#missing.size === 0)
       for (const one of this.#slips?.draw(this.#time, this.#hasRebilled) ?? []) this.#send(one);
+    if (this.#slips !== undefined && this.#options.profile.namedPeriods && this.#missing.size === 0)
+      this.#send(this.#slips.drawNamed(this.#time));
     if (this.#jobs !== undefined && this.#missing.size === 0) this.#send(this.#jobs.draw(true));
   }
 

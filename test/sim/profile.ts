@@ -133,6 +133,8 @@ export interface Profile {
   readonly authors: boolean;
   /** With `billers`, clients edit `max`, bill periods again, and increment their counters directly. */
   readonly slips: boolean;
+  /** With `slips`: writes to periods that have no row, or belong to another calendar. */
+  readonly namedPeriods: boolean;
   /** With `billers`, clients retry jobs, check seats, and set stock that has holds. */
   readonly jobs: boolean;
   /** With `billers`, the webhook is added this late, and posts its backlog concurrently to a receiver that seldom fails. */
@@ -237,6 +239,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     lateWebhooks: false,
     authors: false,
     slips: false,
+    namedPeriods: false,
     jobs: false,
     webhookAfterMs: 0,
     erasures: false,
@@ -407,6 +410,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
     lateWebhooks: seed > HUNTING_SEEDS && seed % 2 === 0,
     authors: seed > HUNTING_SEEDS,
     slips: seed > HUNTING_SEEDS && seed % 3 === 0,
+    namedPeriods: seed > HUNTING_SEEDS && seed % 6 === 3,
     jobs: seed > HUNTING_SEEDS,
   };
 }

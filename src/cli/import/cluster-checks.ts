@@ -1,16 +1,18 @@
 /** Compares a file of counters with the cluster, and stops an import that may not do what the user expects. */
 
 import { countOf, PAGE_MAX } from "../../base/index.ts";
-import { type RaftallyClient, RaftallyError } from "../../client/index.ts";
+import { type Counter, type RaftallyClient, RaftallyError } from "../../client/index.ts";
 import { isExport } from "./check.ts";
+import { type Entry, hasExpired } from "./entries.ts";
 import { ImportError, quote } from "./findings.ts";
 import { knownCounters } from "./known.ts";
 import { findMarker, type Plan } from "./markers.ts";
+import { overwrittenPeriod, PolicyPeriods } from "./policy-periods.ts";
 import { fitsRole } from "./record-columns.ts";
 
 /** A failed read omits its check, because a dry run needs no cluster, and a token may only have the permission to write. */
 export async function checkAgainstCluster(plan: Plan, client: RaftallyClient): Promise<void> {
-  const checks = [findMarker, refuseSubjects, refuseHolds].map((check) => check(plan, client));
+  const checks = [findMarker, refuseSubjects, refusePeriods, refuseHolds].map((check) => check(plan, client));
   for (const result of await Promise.allSettled(checks))
     if (result.status === "rejected" && !(result.reason instanceof RaftallyError)) throw result.reason;
 }
@@ -36,6 +38,29 @@ async function refuseSubjects(
         `${quote(key)} looks like a subject of the policy ${policy}, which ignores plain counters.`,
         `--usage ${policy} to record usage, or --counters to import plain counters`,
       );
+  }
+}
+
+/** The cluster would refuse such a period only after the rows before it have been written. */
+async function refusePeriods({ checked: { entries }, mode }: Plan, client: RaftallyClient): Promise<void> {
+  if (mode === "add") return;
+  const periods = await PolicyPeriods.read(client);
+  if (periods.isEmpty) return;
+  const changes = ({ value, expires }: Entry, known: Counter | undefined): boolean => {
+    if (known === undefined) return true;
+    const expiresAt = known.expiresAt === undefined ? undefined : Date.parse(known.expiresAt);
+    return mode !== "absent" && (known.value !== value || expiresAt !== expires);
+  };
+  for await (const some of entries()) {
+    const named = some.filter((entry) => periods.has(entry.key) && !hasExpired(entry, Date.now()));
+    for (let start = 0; start < named.length; start += PAGE_MAX) {
+      const page = named.slice(start, start + PAGE_MAX);
+      const keys = page.map(({ key }) => key);
+      const known = new Map((await knownCounters(keys, client)).map((counter) => [counter.key, counter]));
+      const changed = page.find((entry) => changes(entry, known.get(entry.key)));
+      if (changed !== undefined)
+        throw overwrittenPeriod(changed.key, "--add to count the values as new usage");
+    }
   }
 }
 

@@ -4,6 +4,7 @@ import { BATCH_MAX, REDIS_EXPIRY_TOLERANCE_MS } from "../../base/index.ts";
 import { type Counter, type Operation, type RaftallyClient, Refused } from "../../client/index.ts";
 import { ImportError, quote } from "./findings.ts";
 import { knownCounters } from "./known.ts";
+import { overwrittenPeriod, PolicyPeriods } from "./policy-periods.ts";
 import type { RedisCounter } from "./redis-scan.ts";
 
 const EXAMPLES_MAX = 20;
@@ -38,9 +39,12 @@ export async function copyCounters(
   { client, dryRun, withHolds, onBatch }: CopyOptions,
 ): Promise<Copied> {
   const copied: Copied = { found: 0, created: 0, updated: 0, examples: [] };
+  const periods = client && (await PolicyPeriods.read(client));
   for await (const batch of inBatches(groups)) {
     copied.found += batch.length;
     const differences = client === undefined ? [] : await findDifferences(batch, client);
+    const owned = differences.find(({ inRedis }) => periods?.has(inRedis.key));
+    if (owned !== undefined) throw overwrittenPeriod(owned.inRedis.key, "a narrower --match");
     const held = withHolds ? undefined : differences.find(({ inCluster }) => inCluster?.held);
     if (held !== undefined)
       throw new ImportError(

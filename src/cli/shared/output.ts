@@ -155,9 +155,11 @@ function explainByType(command: string, operation: string, error: RaftallyError)
       error.code === "POLICY_CONFLICT" && /^(incr|set|expire|delete|confirm|allocate)$/.test(command);
     const usual =
       error.state === "recorded" ? "raftally events KEY shows what is recorded" : ADVICE[error.code];
-    const advice = isPeriod
-      ? "a refund (a negative event in POST /v1/usage), raftally policy reset, or raftally erase"
-      : usual;
+    const forPeriod =
+      command === "expire"
+        ? "raftally policy update POLICY --expires DURATION, then raftally policy apply-expiry POLICY"
+        : "an event in POST /v1/usage (negative for a refund), raftally policy reset, or raftally erase";
+    const advice = isPeriod ? forPeriod : usual;
     return {
       what: `The cluster refused to ${operation}; nothing has changed (${error.code}).`,
       why: error.message,

@@ -88,7 +88,8 @@ export function changeOperations(
   if (change.kind === "delete") return [{ op: "delete", key, ...condition }];
   const add = { key, by: change.by };
   if (guard === "none") return [add];
-  // An increment takes no revision, so a set that changes nothing checks it.
+  // An increment takes no revision, so an operation that changes nothing checks it. A set would create a missing counter.
+  if (guard === "revision" && revision === 0) return [{ op: "delete", key, ...condition }, add];
   if (guard === "revision") return [{ op: "set", key, value, expires: "keep", ...condition }, add];
   // Both limits apply to an increment of 0, so it is refused unless the counter has exactly this value.
   return [{ key, by: 0n, min: value, max: value }, add];

@@ -43,8 +43,9 @@ export function toRows(keys: readonly string[], answer: CountersAnswer): Counter
     const [value = 0n, revision = 0, expiresAt] = [values[at], revisions[at], ends?.[at]];
     const row = expiresAt === undefined ? { key, value, revision } : { key, value, revision, expiresAt };
     const small = answer.small?.[at];
+    if (answer.isPeriod?.[at] === true)
+      return { ...row, ...(small !== undefined && { small }), isPeriod: true };
     if (small !== undefined) return { ...row, small };
-    if (answer.isPeriod?.[at] === true) return { ...row, isPeriod: true };
     return answer.hasIds?.[at] === true ? { ...row, hasIds: true } : row;
   });
 }

@@ -67,6 +67,6 @@ export function findNamedPeriod(
   { name, inferred }: NamedPeriod,
 ): StoredPeriod | undefined {
   const stored = view.periods.period(owner, name);
-  if (stored?.isEstimated === false || inferred === undefined) return stored;
+  if (stored?.isEstimated === false || stored?.isStray || inferred === undefined) return stored;
   return adoptCounter(view, owner, { name, ...inferred }) ?? stored;
 }

@@ -21,8 +21,10 @@ export interface StoredPeriod extends PeriodBounds {
   readonly expiresAt: number | undefined;
   /** Whether the counter existed before the row. Only such periods can overlap. */
   readonly isInferred: boolean;
-  /** See estimated-periods.ts. Such a period is inferred, and has a ledger. */
+  /** See estimated-periods.ts. Such a period is inferred, and has a ledger or an expiry, or is a stray. */
   readonly isEstimated: boolean;
+  /** See new-periods.ts. A stray keeps its estimated bounds, and has no ledger. */
+  readonly isStray: boolean;
   readonly hadCounter: boolean;
   readonly hasReferrals: boolean;
   readonly hasExpired: boolean;

@@ -5,7 +5,7 @@
 
 import { assert } from "../../base/index.ts";
 import { findBehavior } from "../behavior.ts";
-import { findClosing } from "../billing/direct-writes.ts";
+import { refuseDirectWrite } from "../billing/direct-writes.ts";
 import { compareKeys } from "../keys.ts";
 import { clampToInt64 } from "../proposal/validate.ts";
 import type { AsEntry, CounterRow, ExpiryRow, Period, SmallValue } from "../types.ts";
@@ -82,7 +82,7 @@ export type CounterAnswer =
       readonly small?: readonly (SmallValue | undefined)[];
       /** Absent if no counter has IDs, or the query did not ask. */
       readonly hasIds?: readonly boolean[];
-      /** Absent if no key is such a period, or the query did not ask. */
+      /** Absent if no key is a period that its policy guards, or the query did not ask. */
       readonly isPeriod?: readonly boolean[];
     }
   /** `more` is true if there are further counters after the last row. */
@@ -164,8 +164,9 @@ export function readMany(
   const ends = rows.map((row) => row?.expiresAt);
   const held = rows.map((row) => row?.held);
   const hasIds = withIds && rows.map((row) => row !== undefined && workingSet.hasIds(row.key));
+  const now = { behavior: findBehavior(query.format), time: workingSet.totals().time };
   const isPeriod =
-    withIds && keys.map((key) => findClosing(workingSet, findBehavior(query.format), key) !== undefined);
+    withIds && keys.map((key) => refuseDirectWrite(workingSet, now, { key }, "set") !== undefined);
   const hasChanged = since !== undefined && workingSet.mayHaveChanged(since.keys, since.revision);
   return {
     kind: "getMany",

@@ -72,6 +72,24 @@ export function limitProblem(
   return ruleProblem({ ...settings, burst }, settings.unit !== undefined);
 }
 
+/** The calendars that a subject has had, oldest first. The zone and the anchor of an override each replace those of the policy. */
+export function mergeCalendars(policy: Policy, override: Override | undefined): readonly CalendarChange[] {
+  if (override === undefined || override.calendars.length === 0) return policy.calendars;
+  const changes = [...policy.calendars, ...override.calendars].sort((a, b) => a.serial - b.serial);
+  const merged: CalendarChange[] = [];
+  let shared: Calendar = policy.calendars[0] ?? {};
+  let own: Calendar = {};
+  for (const [at, change] of changes.entries()) {
+    const { since, serial } = change;
+    if (policy.calendars.includes(change)) shared = change;
+    else own = change;
+    // An adoption changes both calendars at once.
+    if (changes[at + 1]?.serial !== serial)
+      merged.push({ since, serial, zone: own.zone ?? shared.zone, anchor: own.anchor ?? shared.anchor });
+  }
+  return merged;
+}
+
 function calendarProblem({ unit }: PolicySettings, { zone, anchor }: Calendar): string | undefined {
   if (anchor !== undefined && !takesAnchor(unit))
     return "anchor needs a policy whose per is week, month or year";

@@ -44,6 +44,9 @@ const OVERWRITES: Record<string, Request> = {
   "an expiry": ["PUT", `${PATH}/expiry`, { expires: "1s" }],
   "a delete": ["DELETE", PATH],
   "a delete in a batch": batch({ key: "other" }, { op: "delete", key: KEY }),
+};
+
+const RENEWALS: Record<string, Request> = {
   "an increment that renews the expiry": increment({ expires: "1s", renew: true }),
   "a hold that renews the expiry": increment({ event: "held", hold: "1h", expires: "1s", renew: true }),
 };
@@ -88,6 +91,20 @@ describe.for(Object.entries(OVERWRITES))("%s", ([, request]) => {
   });
 });
 
+describe.for(Object.entries(RENEWALS))("%s", ([, request]) => {
+  beforeEach(reserve);
+
+  it("keeps the policy's expiry", async () => {
+    const { expiresAt } = await api.get(PATH);
+    expect(await api.ok(...request)).toMatchObject({ expiresAt });
+  });
+
+  it("is refused in cluster version 12", async () => {
+    api.service.logVersion = 12;
+    await expectRefused(request);
+  });
+});
+
 describe.for(Object.entries(COUNTS))("%s", ([, request]) => {
   beforeEach(reserve);
 
@@ -127,9 +144,9 @@ it("a set that changes nothing can check the revision for an increment, as the d
   await expectRefused(batch(set, { key: KEY, by: 5 }), "REVISION_MISMATCH");
 });
 
-it("an import can write the keys of a policy that have no stored period", async () => {
+it("other keys under a policy's prefix can be set, expired and deleted", async () => {
   await api.passTo(CLOSES);
-  for (const key of ["tokens:acme:2029-11", "tokens:globex:2030-01", "tokens:acme:", `${KEY}:note`]) {
+  for (const key of ["tokens:acme:2029-11-05", "tokens:globex:2030", "tokens:acme:", `${KEY}:note`]) {
     await api.ok(...batch({ op: "set", key, value: 3 }, { key }, { op: "expire", key, expires: "1h" }));
     expect(await api.ok("DELETE", `/v1/counters/${key}`)).toMatchObject({ changed: true });
   }

@@ -170,8 +170,9 @@ describe.for([
   });
 });
 
-it("an increment of a closed period without a stored row, or of a name that no calendar has, spends no credit", async () => {
+it("in cluster version 12, an increment of a closed period without a row, or of a name that no calendar has, spends no credit", async () => {
   const api = await CreditBench.start({ lateEvents: "3d" });
+  api.service.logVersion = 12;
   await api.grant("pack", 50);
   await api.passTo("2030-03-01T00:00:00Z");
   for (const key of [KEY, "tokens:acme:2030-03@01T000000"]) await api.increment(key, { by: 130 });

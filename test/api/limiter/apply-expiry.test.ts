@@ -115,9 +115,10 @@ describe("applying a policy's expiry", () => {
   });
 
   it("reaches adopted counters that no check has stored, and leaves counters that are no periods", async () => {
-    const api = await CreditBench.start({ lateEvents: "3d" });
+    const api = new CreditBench();
     for (const name of ["2029-06", "2029-12", "2029-06~old", "total"])
       await api.increment(`tokens:acme:${name}`, {});
+    await api.put("tokens", { max: 100, per: "month", lateEvents: "3d", adopt: true });
     await api.patch("tokens", { expires: "35d" });
     expect(await api.ok("POST", APPLY)).toEqual({ updated: 1, removed: 1 });
     await api.passTo(at("02-06"));

@@ -1035,6 +1035,23 @@ describe("an import of counters", () => {
     expect(await counters()).toEqual(expected);
   });
 
+  it.for(["", "--if-absent", "--without-holds"])(
+    "writes nothing if a row would set a policy's period (%s)",
+    async (flags) => {
+      const { exitCode, error } = await run(`key,value\ncup,8\n${JANUARY},5`, flags);
+      expect(error).toContain("--adopt");
+      expect([exitCode, await counters()]).toEqual([1, {}]);
+    },
+  );
+
+  it("imports periods before their policy adopts them, repeats that import, and adds to them", async () => {
+    const content = "key,value\nchat:ada:2030-01,5";
+    await run(content);
+    await client.policies.put("chat", { max: 10, per: "month" }, { adopt: true });
+    for (const flags of ["", "--add"]) expect((await run(content, flags)).exitCode).toBe(0);
+    expect(await counters()).toMatchObject({ "chat:ada:2030-01": 10 });
+  });
+
   it("stops if an imported counter has an open hold, and with --without-holds imports 8 as 5 if 3 are held", async () => {
     await client.set("cup", 20);
     await client.increment("cup", { by: -3, event: "order", hold: "5m" });

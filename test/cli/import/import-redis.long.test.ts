@@ -67,6 +67,21 @@ it("a Redis import copies the integer keys with their TTLs, and a second run wri
   expect(service.counter("k:7")?.value).toBe(-992n);
 });
 
+it.for([true, false])(
+  "a Redis import stops at a period of a policy that differs (dry run: %s)",
+  async (dryRun) => {
+    const { service, url } = await node();
+    const client = new RaftallyClient({ urls: [url] });
+    await client.policies.put("tokens", { max: 100, per: "month" });
+    async function* scan(): AsyncGenerator<readonly RedisCounter[]> {
+      yield ["visits", "tokens:acme:2030-01"].map((key) => ({ key, value: 5n, expiresAt: undefined }));
+    }
+    const copying = copyCounters(scan(), { client, dryRun, withHolds: false, onBatch: () => undefined });
+    await expect(copying).rejects.toThrow("tokens:acme:2030-01");
+    expect(service.counter("visits")).toBeUndefined();
+  },
+);
+
 it("a Redis import exits with 1 if Redis closes every connection, and does not print the password of the URL", async () => {
   const { url } = await node();
   const host = `127.0.0.1:${await closingPort()}`;

@@ -78,6 +78,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   lateWebhooks: { lateWebhooks: false },
   authors: { authors: false },
   slips: { slips: false },
+  namedPeriods: { namedPeriods: false },
   jobs: { jobs: false },
   webhookAfterMs: "size",
   erasures: { erasures: false },

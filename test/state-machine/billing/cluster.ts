@@ -128,11 +128,12 @@ export class StateMachineCluster {
     return this.#program.outcomeOf(outcomes, { item: 0, offset: 0 });
   }
 
-  /** Applies a direct write as cluster version 10 does, which lets it change a stored period. */
+  /** Applies a direct write as cluster version 10 does, which lets it change a period, or give it a TTL. */
   applyUnguarded(operation: counter.Operation): void {
     const program = this.#program;
     this.#program = { ...program, format: counter.payloadFormat(10) };
-    assert.equal(this.apply(operation).kind, "done");
+    const outcome = operation.kind === "limit" ? this.check(operation) : this.apply(operation);
+    assert.equal(outcome.kind, "done");
     this.#program = program;
   }
 

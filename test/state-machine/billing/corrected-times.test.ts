@@ -138,7 +138,7 @@ describe("a billing period that has expired, together with its events' deduplica
     const rule = { algorithm: "fixed", max: 5n, keepMs: DAY_MS } as const;
     const per = perOf("month", "UTC", formatAnchor(parseTime("01-05"), "month"));
     const limit = { key: "p:acme", per, rule, cost: 1n, event: "a", at: parseTime("01-05") };
-    account.on("01-20").check({ kind: "limit", limits: [limit] });
+    account.on("01-20").applyUnguarded({ kind: "limit", limits: [limit] });
     expect(account.record("later")).toBe("counted 2030-01");
     expect(account.on("02-10").record("a", "01-05")).toBe("expired");
   });

@@ -1,6 +1,14 @@
 import { expect, it } from "vitest";
 import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
-import { Account, formatRows } from "./account.ts";
+import type { Operation } from "../../../src/state-machine/index.ts";
+import { Account, formatRows, MONTHLY } from "./account.ts";
+
+/** Applies the operation while the policy is deleted, as an import before its adoption does. */
+function adopt(account: Account, operation: Operation): void {
+  account.changePolicy({ settings: undefined });
+  account.apply(operation);
+  account.changePolicy({ settings: MONTHLY });
+}
 
 it.each([
   { kind: "set", key: "p:acme:2030-01", value: 40n },
@@ -9,7 +17,7 @@ it.each([
   "a quota counter created by a direct $kind is listed as usage, and its month is invoiced in full although the billing day changes",
   (operation) => {
     const account = new Account();
-    account.on("01-10").apply(operation);
+    adopt(account.on("01-10"), operation);
     account.on("01-20").patchOverride({ anchor: "2030-01-15" });
     expect(formatRows(account.list({ kind: "containing", time: account.time }))).toEqual([
       "2030-01 01-01..02-01 40/100",
@@ -26,7 +34,7 @@ it.each([
 
 it("enforces the quota on usage that was set directly in the period's counter, and invoices later plain increments too", () => {
   const account = new Account();
-  account.apply({ kind: "set", key: "p:acme:2030-01", value: 100n });
+  adopt(account, { kind: "set", key: "p:acme:2030-01", value: 100n });
   expect(account.send({ subject: "acme", cost: 1n }).status).toBe("exceeded");
   account.apply({ kind: "add", key: "p:acme:2030-01", by: 5n });
   expect(account.on("02-05").invoice()).toEqual(["2030-01 01-01..02-01 105/100"]);
@@ -34,7 +42,7 @@ it("enforces the quota on usage that was set directly in the period's counter, a
 
 it("a list of events adds to a directly set counter and to new ones, and each subject gets one period", () => {
   const account = new Account();
-  account.on("01-10").apply({ kind: "set", key: "p:acme:2030-01", value: 40n });
+  adopt(account.on("01-10"), { kind: "set", key: "p:acme:2030-01", value: 40n });
   const limits = ["other", "acme", "other", "acme"].map((subject, at) => ({
     policy: "p",
     subject,

@@ -52,8 +52,8 @@ it("a new subscription ends a period that was counted without the policy, and a 
   const account = new Account();
   const rule = { algorithm: "fixed", max: 5n, keepMs: 14 * DAY_MS } as const;
   const limit = { key: "p:acme", per: "month utc", rule, cost: 1n, event: "a", at: parseTime("01-31") };
-  account.on("01-20").check({ kind: "limit", limits: [limit] });
-  account.check({ kind: "limit", limits: [{ ...limit, event: "z", cost: 0n }] });
+  account.on("01-20").applyUnguarded({ kind: "limit", limits: [limit] });
+  account.applyUnguarded({ kind: "limit", limits: [{ ...limit, event: "z", cost: 0n }] });
   account.subscribe("01-20");
   expect(account.on("01-21").record("b")).toBe("counted 2030-01@20T000000");
   account.subscribe("01-21");

@@ -2,7 +2,11 @@ import { expect, it } from "vitest";
 import { DAY_MS, Prng } from "../../../src/base/index.ts";
 import { formatAnchor, periodAt } from "../../../src/node/service/calendar.ts";
 import { PERIOD_UNITS, perOf, takesAnchor } from "../../../src/state-machine/index.ts";
-import { isPeriodName, parseUtcPeriod } from "../../../src/state-machine/periods/period-names.ts";
+import {
+  findAnchorOffset,
+  isPeriodName,
+  parseUtcPeriod,
+} from "../../../src/state-machine/periods/period-names.ts";
 
 it("reads the bounds that the calendar gives to a name, exactly in UTC and within a zone's offset elsewhere", () => {
   const prng = new Prng(1);
@@ -21,6 +25,22 @@ it("reads the bounds that the calendar gives to a name, exactly in UTC and withi
     expect(PERIOD_UNITS.filter((other) => isPeriodName(other, `${name}~7`))).toEqual([unit]);
   }
 });
+
+it("finds a zone's offset between an anchor and the name of any of its periods", () => {
+  const prng = new Prng(2);
+  const drawTime = (): number => Date.UTC(1971) + prng.between(0, 45_000) * DAY_MS + prng.between(0, DAY_MS);
+  for (let run = 0; run < 2_000; run++) {
+    const unit = prng.pick(["week", "month", "year"] as const);
+    const anchoredAt = drawTime();
+    const offsetMs = prng.between(-48, 56) * 900_000;
+    const { name } = periodAt(perOf(unit, "UTC", formatAnchor(anchoredAt + offsetMs, unit)), drawTime());
+    expect(findAnchorOffset(unit, name, anchoredAt), `${name} from ${anchoredAt}`).toBeCloseTo(offsetMs);
+  }
+});
+
+it.each(["2030-04-30", "2030-05-01"])("takes no name on the 31st for a period of the anchor %s", (anchor) =>
+  expect(findAnchorOffset("month", "2030-07@31T000000", Date.parse(anchor))).not.toBe(0),
+);
 
 it.each([
   "",

@@ -1,6 +1,7 @@
 /** Draws edits of `max`, rebills and direct increments for the quotas of plan-commands.ts. */
 
 import { Prng } from "../../../src/base/index.ts";
+import { periodAt } from "../../../src/node/service/calendar.ts";
 import {
   applyPayload,
   type Item,
@@ -8,6 +9,7 @@ import {
   type Operation,
   type Outcome,
   type Payload,
+  perOf,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
@@ -23,6 +25,8 @@ export class SlipDrawer {
   readonly #prng: Prng;
   /** The counters of recent checks. */
   #keys: readonly string[] = [];
+  /** The anchors in the names of the periods of `tokens`. */
+  #anchors: readonly string[] = [];
   #ids = 0;
 
   constructor(prng: Prng) {
@@ -35,6 +39,40 @@ export class SlipDrawer {
       used > 0n && /^(?:tokens|brief):x:/.test(counter) ? counter : [],
     );
     this.#keys = [...new Set([...this.#keys, ...keys])].slice(-3);
+    const anchors = verdicts.flatMap(({ counter = "" }) => /^tokens:.*@(\w+)/.exec(counter)?.[1] ?? []);
+    this.#anchors = [...new Set([...this.#anchors, ...anchors])];
+  }
+
+  /** Writes to periods that may have no row, or belong to another calendar. Each TTL outlasts the history. */
+  drawNamed(time: number): Operation {
+    const prng = this.#prng;
+    const per = perOf("month", "UTC", prng.pick([undefined, ...this.#anchors, ...this.#anchors]));
+    const month = `tokens:x:${periodAt(per, time - prng.pick([60, 30, 0, 0, 0]) * DAY_MS).name}`;
+    // A new subject has no counter yet, even in a run that lasts seconds.
+    const day = `brief:z${this.#ids % 50}:${new Date(time).toISOString().slice(0, 10)}`;
+    const key = prng.chance(0.7) ? month : day;
+    const expiry = { afterMs: 4_000 * DAY_MS };
+    const once = `named${++this.#ids}`;
+    // Before cluster version 13, an overwrite would break the audit, so its batch fails at the next change.
+    const failing = { kind: "resolveHold", key, id: "unknown", confirms: true } as const;
+    const overwrite = prng.pick([
+      { kind: "set", key, value: -50n },
+      { kind: "expire", key, expiry },
+      { kind: "delete", key },
+    ] as const);
+    return prng.pick([
+      add(key, 3n),
+      add(key, 3n, { expiry }),
+      // The model lets every hold claim credit, although only a check makes a claim.
+      batch(add(key, 3n, { once, expiry: { afterMs: 1_000, holds: true }, counterExpiry: expiry }), {
+        ...failing,
+        id: once,
+        confirms: false,
+      }),
+      check({ key, rule: { algorithm: "fixed", max: 50n, windowMs: expiry.afterMs }, cost: 3n }),
+      batch(overwrite, failing),
+      batch(add(key, 3n), failing),
+    ]);
   }
 
   /** @param hasDirectSubject - whether to include the subject that begins with increments. */
@@ -88,6 +126,16 @@ export class SlipDrawer {
 
 /** A log of cluster version 11 that continues in version 12. */
 export function slipHistory(seed: number, entries: number): (Payload & { items: Item[] })[] {
+  return drawHistory(seed, entries, false);
+}
+
+/** A log of cluster version 12 that continues in version 13, with {@link SlipDrawer.drawNamed}. */
+export function namedPeriodHistory(seed: number, entries: number): (Payload & { items: Item[] })[] {
+  return drawHistory(seed, entries, true);
+}
+
+function drawHistory(seed: number, entries: number, hasNamed: boolean): (Payload & { items: Item[] })[] {
+  const [before, after] = hasNamed ? ([11, 12] as const) : ([10, 11] as const);
   const prng = new Prng(seed + 4_000_000);
   const table = new MemoryTable();
   const drawer = new SlipDrawer(prng);
@@ -95,6 +143,7 @@ export function slipHistory(seed: number, entries: number): (Payload & { items: 
   return withBudgets(planHistory(seed, entries, 0, 7), seed).map((entry, at) => {
     const time = entry.time ?? 0;
     const drawn = at === 0 ? [] : [...drawer.draw(time), ...drawer.draw(time)];
+    if (hasNamed && at > 0) drawn.push(drawer.drawNamed(time));
     const own = drawn.flatMap((operation): Item | [] => {
       if (operation.kind === "rebill" && at < upgradeAt) return [];
       const isRun = operation.kind === "add" && Object.keys(operation).length === 3;
@@ -107,7 +156,7 @@ export function slipHistory(seed: number, entries: number): (Payload & { items: 
       const operation = resolveOperation(table, one.command.operation, time, () => table.subjectKeys());
       return { ...one, command: { ...one.command, operation } };
     });
-    const payload = { ...entry, format: at < upgradeAt ? 10 : 11, items } as const;
+    const payload = { ...entry, format: at < upgradeAt ? before : after, items } as const;
     for (const one of applyPayload(table, payload, WIDE))
       if (one.kind === "command") drawer.observe(one.outcome);
     return payload;

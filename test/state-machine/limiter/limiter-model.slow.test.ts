@@ -18,7 +18,7 @@ import { addressHistory, limiterHistory, restoreHistory } from "../generators/li
 import { DIRECT_SUBJECT, planHistory, SUBJECTS } from "../generators/plan-commands.ts";
 import { rebillHistory } from "../generators/rebill-commands.ts";
 import { safeDefaultHistory } from "../generators/safe-default-commands.ts";
-import { slipHistory } from "../generators/slip-commands.ts";
+import { namedPeriodHistory, slipHistory } from "../generators/slip-commands.ts";
 import { webhookHistory } from "../generators/webhook-commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { applyBoth } from "../model/apply-both.ts";
@@ -36,7 +36,9 @@ import { bareOutcomes, NaiveModel } from "../model/naive-model.ts";
 import {
   ASSIGNMENT_CASES,
   JOB_CASES,
+  NAMED_PERIOD_CASES,
   PLAN_CASES,
+  RARE_NAMED_PERIOD_CASES,
   RARE_PLAN_CASES,
   RARE_SAFE_DEFAULT_CASES,
   RARE_WEBHOOK_CASES,
@@ -281,6 +283,16 @@ describe("the limiter", () => {
       expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, slipHistory);
     expect(
       SLIP_CASES.filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("matches the reference model with writes to periods that have no row or another calendar, before and after version 13", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(60, 300); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, namedPeriodHistory);
+    expect(
+      [...NAMED_PERIOD_CASES, ...RARE_NAMED_PERIOD_CASES].filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });

@@ -108,6 +108,34 @@ export function findCalendarPeriod(
   return { name, from: Math.max(from, era.start), until: Math.min(until, ...ends), nominalUntil: until };
 }
 
+/** When the subject left the latest calendar that can give a period this name. Infinite if it has not, and undefined if it had none. */
+export function findLeaving(
+  unit: PeriodUnit,
+  changes: readonly CalendarChange[],
+  name: string,
+): number | undefined {
+  const calendars = changes.flatMap(({ serial, since }, at) => {
+    const shared = changes.findLast(({ subject }, index) => index <= at && subject === undefined);
+    const own = changes.findLast(({ subject }, index) => index <= at && subject !== undefined);
+    const zone = own?.zone ?? shared?.zone ?? "UTC";
+    return changes[at + 1]?.serial === serial ? [] : { since, zone, anchor: own?.anchor ?? shared?.anchor };
+  });
+  const named = name.split("@")[1];
+  const position = calendars.findLastIndex(({ zone, anchor }) => {
+    if (anchor === undefined || named === undefined) return anchor === named;
+    const time = Date.parse(anchor) - (Date.parse(anchor) % 1_000);
+    if (zone === "UTC" || !anchor.includes("T")) return formatAnchor(time, unit) === named;
+    const local = periodAt(perOf(unit, "UTC", named), time + 14 * 3_600_000).from;
+    return local >= time - 12 * 3_600_000 && formatAnchor(local, unit) === named;
+  });
+  const starts = calendars.map(({ since, anchor }, at) =>
+    anchor === undefined || anchor === calendars[at - 1]?.anchor
+      ? since
+      : Math.min(since, Date.parse(anchor)),
+  );
+  return position < 0 ? undefined : Math.min(...starts.slice(position + 1));
+}
+
 /** The period of this name in UTC, by the calendar of the front end. */
 export function findUtcPeriod(unit: PeriodUnit, name: string): CalendarPeriod | undefined {
   return periodNamed(perOf(unit, "UTC", name.split("@")[1]), name);

@@ -60,6 +60,7 @@ import {
   type CalendarChange,
   type Era,
   findCalendarPeriod,
+  findLeaving,
   findPeriod,
   findUtcPeriod,
   mayHaveHad,
@@ -79,7 +80,13 @@ import {
   withLine,
   withoutId,
 } from "./naive-events.ts";
-import { adoptedPeriod, type NaivePeriod, NaivePeriods, type PeriodCase } from "./naive-periods.ts";
+import {
+  adoptedPeriod,
+  type NaivePeriod,
+  NaivePeriods,
+  type PeriodCase,
+  setExpiry,
+} from "./naive-periods.ts";
 import { NaivePlans, type PlanCase } from "./naive-plans.ts";
 import { fitsPolicy, isConsistent, isResolved, MaxHistory, patched } from "./naive-rules.ts";
 import { type Calls, costAfter, spreadCounts, withCall } from "./naive-sliding.ts";
@@ -217,6 +224,14 @@ const DIRECT_WRITES = {
 } as const;
 
 type DirectWrite = keyof typeof DIRECT_WRITES;
+
+/** The bounds of a period that only its name gives. `isLeft`: the subject has left its calendar before its end. */
+type Estimate = Readonly<Record<"from" | "until" | "earliestEnd", number> & { isLeft: boolean }>;
+
+function estimatedPeriod(key: string, { from, until }: Estimate, { expiry = NEVER }: Counter): NaivePeriod {
+  const base = key.slice(0, key.lastIndexOf(":"));
+  return { ...adoptedPeriod(base, key, { from, until, searchFrom: from }, expiry), isEstimated: true };
+}
 
 const DAY_MS = 86_400_000;
 const NEVER = Number.POSITIVE_INFINITY;
@@ -378,8 +393,19 @@ export class NaiveLimiter {
     return toPlanOutcome({ ...result, isRepeat: repeat && true });
   }
 
-  /** Why an operation on counters may not make this write, if the key is a stored period of a live policy. */
+  /** Why an operation on counters may not make this write, if the key is a period of a live policy. */
   guard(key: string, write: DirectWrite, now: number): RefusalCode | undefined {
+    const policy = this.#findOwner(key, now);
+    const isCount = write === "increment" || write === "confirmation";
+    if (policy?.periods.find(key)?.isStray && isCount) return undefined;
+    if (policy !== undefined && policy.periods.find(key) === undefined) {
+      const bounds = this.#estimateBounds(policy, key);
+      const isBilled = bounds !== undefined && (!bounds.isLeft || this.#counter(key) !== undefined);
+      if (isCount && !(isBilled && closingTime(policy.periods.retentions, bounds.until) <= now))
+        return undefined;
+      this.#note(`${isCount ? "increments of a closed" : "overwrites of a"} period without a row refused`);
+      return "POLICY_CONFLICT";
+    }
     const periods = this.hasSafeDefaults ? this.policies.get(key.split(":")[0] ?? "")?.periods : undefined;
     const period = [...(periods?.stored ?? [])].find((one) => one.key === key);
     if (periods === undefined || period === undefined) return undefined;
@@ -396,6 +422,42 @@ export class NaiveLimiter {
     return (
       unit !== undefined && rest === undefined && findUtcPeriod(unit, name.split("~")[0] ?? "") !== undefined
     );
+  }
+
+  /** From payload format 12, the policy of any key that names one of its periods. */
+  #findOwner(key: string, now: number): Policy | undefined {
+    this.#now = now;
+    return this.isOwned(key) ? this.policies.get(key.split(":")[0] ?? "") : undefined;
+  }
+
+  isOwned(key: string): boolean {
+    return this.hasFewerGuesses && this.isPeriod(key);
+  }
+
+  /** The expiry of an owned counter that an increment creates. */
+  findNewExpiry(key: string, now: number): number | undefined {
+    const policy = this.#findOwner(key, now);
+    const end =
+      policy && (policy.periods.find(key)?.nominalUntil ?? this.#estimateBounds(policy, key)?.until);
+    const expiry = (end ?? NEVER) + (policy?.settings.keepMs ?? NEVER);
+    return now < expiry && expiry < NEVER ? expiry : undefined;
+  }
+
+  /** Follows the command whose increment has created an owned counter. */
+  storeNewPeriod(key: string, now: number): void {
+    const policy = this.#findOwner(key, now);
+    const counter = this.#counter(key);
+    if (policy === undefined || counter === undefined) return;
+    this.#note("increments that got the policy's expiry", counter.expiry !== undefined);
+    const stored = policy.periods.find(key);
+    if (stored !== undefined && counter.expiry !== undefined) {
+      Object.assign(stored, { hadCounter: true, hasExpired: false });
+      setExpiry(stored, counter.expiry);
+    }
+    const bounds = stored === undefined ? this.#estimateBounds(policy, key) : undefined;
+    if (bounds === undefined || (!bounds.isLeft && counter.expiry === undefined)) return;
+    this.#note("strays stored", bounds.isLeft);
+    policy.periods.add({ ...estimatedPeriod(key, bounds, counter), isStray: bounds.isLeft }, now);
   }
 
   refusesDecrement(key: string, by: bigint): boolean {
@@ -427,31 +489,37 @@ export class NaiveLimiter {
       change,
       max,
     );
+    period.hasLedger ||= needsLedger;
     if (needsLedger && stored === undefined) policy.periods.add(period, now);
   }
 
   /** The period of a counter that no check has stored, and the earliest time at which it can end. */
   #estimate(policy: Policy, key: string): { readonly period: NaivePeriod; readonly end: number } | undefined {
-    const [name = "", subject = "", periodName = ""] = key.split(":");
-    const utc =
-      this.isPeriod(key) && !periodName.includes("~")
-        ? findUtcPeriod(policy.settings.unit ?? "day", periodName)
-        : undefined;
+    const bounds = this.#estimateBounds(policy, key);
     const counter = this.#counter(key);
+    if (!bounds || !counter || closingTime(policy.periods.retentions, bounds.until) <= this.#now)
+      return undefined;
+    const period = policy.periods.find(key) ?? estimatedPeriod(key, bounds, counter);
+    return period.isStray ? undefined : { period, end: bounds.earliestEnd };
+  }
+
+  #estimateBounds({ settings: { unit = "day" } }: Policy, key: string): Estimate | undefined {
+    const [name = "", subject = "", periodName = ""] = key.split(":");
+    const utc = this.isPeriod(key) && !periodName.includes("~") ? findUtcPeriod(unit, periodName) : undefined;
     const calendars = this.#assignments
       .calendars(name, subject)
       .changes.filter((one) => (one.subject ?? subject) === subject);
-    if (!utc || !counter || calendars.every(({ anchor }) => !anchor === periodName.includes("@")))
-      return undefined;
+    const hasShape = calendars.some(({ anchor }) => !anchor !== periodName.includes("@"));
+    const leftAt = this.hasFewerGuesses ? utc && findLeaving(unit, calendars, periodName) : NEVER;
+    if (!utc || !hasShape || leftAt === undefined) return undefined;
     const hoursMs = calendars.some(({ zone = "UTC" }) => zone !== "UTC") ? 3_600_000 : 0;
-    const from = utc.from - 14 * hoursMs;
-    const bounds = { from, until: utc.until + 12 * hoursMs, searchFrom: from };
-    if (closingTime(policy.periods.retentions, bounds.until) <= this.#now) return undefined;
-    const period = policy.periods.find(key) ?? {
-      ...adoptedPeriod(`${name}:${subject}`, key, bounds, counter.expiry ?? NEVER),
-      isEstimated: true,
+    const earliestEnd = utc.until - 14 * hoursMs;
+    return {
+      from: utc.from - 14 * hoursMs,
+      until: utc.until + 12 * hoursMs,
+      earliestEnd,
+      isLeft: leftAt < earliestEnd,
     };
-    return { period, end: utc.until - 14 * hoursMs };
   }
 
   /**
@@ -515,7 +583,9 @@ export class NaiveLimiter {
     const isNear = ({ from }: NaivePeriod): boolean => from >= now - 2 * longest && from <= now + longest;
     const own = all.filter(({ isEstimated }) => !isEstimated);
     const near = own.filter(isNear);
-    const estimates = all.filter((period) => period.isEstimated && isNear(period)).reverse();
+    const estimates = all
+      .filter((period) => period.isEstimated && period.hasLedger && isNear(period))
+      .reverse();
     const ended = (asOf < now ? own : near).filter(
       ({ until, nominalUntil }) => until <= now && now < closingTime(policy.periods.retentions, nominalUntil),
     );
@@ -1036,13 +1106,16 @@ export class NaiveLimiter {
     }
     const results: Changed[] = [];
     const direct: DirectUsage[] = [];
+    const created: string[] = [];
     const verdicts = steps.map((step): Verdict => {
       const { charge, wait } = step;
       const { account: before, isEnforced, limit } = charge;
       const account = isAllowed ? step.after : before;
       const isStuck = !isAllowed && wait !== 0 && account.isEndless === true;
       const resets = check.resets && (isAllowed || !this.isLegacy);
+      const isNew = !("policy" in limit) && this.isOwned(account.name) && !this.#counter(account.name);
       if (!isDryRun && (resets || account !== before || isStuck)) results.push(...account.save());
+      if (isNew) created.push(account.name);
       const by = (account.value ?? 0n) - (account.held ?? 0n) - ((before.value ?? 0n) - (before.held ?? 0n));
       if (!isDryRun && !("policy" in limit) && by > 0n && this.isPeriod(account.name)) {
         const recorded = (before.value ?? 0n) - (before.held ?? 0n);
@@ -1063,6 +1136,12 @@ export class NaiveLimiter {
         ...(isAllowed && "event" in step && { event: step.event }),
       };
     });
+    for (const key of created) {
+      const counter = this.#counter(key);
+      const expiry = this.findNewExpiry(key, now);
+      if (counter !== undefined && expiry !== undefined) Object.assign(counter, { expiry });
+      this.storeNewPeriod(key, now);
+    }
     for (const usage of direct) this.payDirectUsage(usage, now);
     return { kind: "done", results, verdicts, time: now, replayed: false };
   }
@@ -1401,7 +1480,7 @@ export class NaiveLimiter {
     const now = this.#now;
     const mayCap = this.hasBillingRecord && !hasPolicy;
     const periods = this.policies.get(key.split(":")[0] ?? "")?.periods.stored ?? [];
-    const isOwned = mayCap && [...periods].some((one) => one.key === key);
+    const isOwned = mayCap && (this.isOwned(key) || [...periods].some((one) => one.key === key));
     const { max, windowMs, keepMs }: Partial<Rule> & Pick<Rule, "max"> = isOwned ? { max: rule.max } : rule;
     const found: Omit<Counter, "revision" | "ids"> = this.#counter(key) ?? { value: 0n };
     const outlastsWindow = mayCap && windowMs !== undefined && (found.expiry ?? 0) > now + windowMs;

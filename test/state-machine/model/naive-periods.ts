@@ -54,6 +54,10 @@ export interface NaivePeriod {
   readonly isAdopted: boolean;
   /** Set if an increment has stored it. Only its key finds it then. */
   readonly isEstimated?: boolean;
+  /** Set if an increment has created its counter on a calendar that the subject had left. */
+  readonly isStray?: boolean;
+  /** Set once an increment has needed a ledger. A new grant ignores an estimated period without one. */
+  hasLedger?: boolean;
   /** The bounds of the paid period, if other stored periods may have some of its usage. */
   paidFrom?: number | undefined;
   paidUntil?: number | undefined;
@@ -155,7 +159,8 @@ export class NaivePeriods {
     now: number,
   ): NaivePeriod | undefined {
     const known = this.#list(base).find((period) => period.key === key);
-    if (known !== undefined || bounds === undefined) return known ?? this.find(key);
+    if (known !== undefined || bounds === undefined || this.find(key)?.isStray)
+      return known ?? this.find(key);
     const period = adoptedPeriod(base, key, bounds, NEVER);
     this.add(period, now);
     return period;
@@ -325,6 +330,9 @@ export class NaivePeriods {
       const key = `${request.base}:${name}`;
       const counter = this.#counter(key);
       if (counter === undefined || known.some((period) => period.key === key)) continue;
+      const isStray = this.find(key)?.isStray === true;
+      this.#note("strays that a check passed over", isStray);
+      if (isStray) continue;
       const bounds = proposal.inferred.find((period) => period.name === name);
       if (bounds === undefined) return false;
       known.push(adoptedPeriod(request.base, key, bounds, counter.expiry ?? NEVER));
@@ -463,7 +471,7 @@ function latestFirst(periods: readonly NaivePeriod[]): NaivePeriod[] {
   return periods.toSorted((a, b) => b.from - a.from);
 }
 
-function setExpiry(period: NaivePeriod, expiry: number): void {
+export function setExpiry(period: NaivePeriod, expiry: number): void {
   period.expiry = expiry;
   period.sweepAt = expiry;
 }

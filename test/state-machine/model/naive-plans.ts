@@ -147,7 +147,23 @@ export const SLIP_CASES = [
   "periods left out of a rebill",
 ] as const;
 
+/** The rules of payload format 12 for the keys that name a period. */
+export const NAMED_PERIOD_CASES = [
+  "overwrites of a period without a row refused",
+  "expiries of an increment ignored",
+  "increments that got the policy's expiry",
+  "strays stored",
+] as const;
+
+/** The simulator runs too briefly for these. */
+export const RARE_NAMED_PERIOD_CASES = [
+  "strays that a check passed over",
+  "increments of a closed period without a row refused",
+] as const;
+
 export type PlanCase = (
+  | typeof NAMED_PERIOD_CASES
+  | typeof RARE_NAMED_PERIOD_CASES
   | typeof SLIP_CASES
   | typeof WINDOW_CASES
   | typeof WEBHOOK_CASES

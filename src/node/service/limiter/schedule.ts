@@ -4,6 +4,7 @@ import {
   type Calendar,
   calendarSerial,
   changeTime,
+  mergeCalendars,
   type Override,
   type PeriodUnit,
   type Policy,
@@ -48,17 +49,10 @@ export function subjectSchedule(policy: Policy, override: Override | undefined):
   const { unit } = policy.settings;
   if (unit === undefined) return undefined;
   const { legacyUntil } = readPast(policy);
-  const changes = [...policy.calendars, ...(override?.calendars ?? [])].sort((a, b) => a.serial - b.serial);
   const calendars: SubjectCalendar[] = [];
-  let shared: Calendar = policy.calendars[0] ?? {};
-  let own: Calendar = {};
-  let earlierAnchor = shared.anchor;
-  for (const [at, change] of changes.entries()) {
-    if (policy.calendars.includes(change)) shared = change;
-    else own = change;
-    // An adoption changes both calendars at once.
-    if (changes[at + 1]?.serial === change.serial) continue;
-    const [zone, anchor] = [own.zone ?? shared.zone, own.anchor ?? shared.anchor];
+  let earlierAnchor = policy.calendars[0]?.anchor;
+  for (const change of mergeCalendars(policy, override)) {
+    const { zone, anchor } = change;
     const per = encodeCalendar(unit, { zone, anchor });
     const since = changeTime(policy, change);
     const isAnchorNew = anchor !== undefined && anchor !== earlierAnchor;
@@ -78,7 +72,8 @@ export function subjectSchedule(policy: Policy, override: Override | undefined):
   }
   const scheduled = override?.scheduled;
   if (scheduled !== undefined) {
-    const per = encodeCalendar(unit, { zone: scheduled.zone ?? shared.zone, anchor: scheduled.anchor });
+    const zone = scheduled.zone ?? policy.calendars.at(-1)?.zone;
+    const per = encodeCalendar(unit, { zone, anchor: scheduled.anchor });
     const { since, serial } = scheduled;
     if (calendars.at(-1)?.per !== per) calendars.push({ per, since, serial, start: since, isLegacy: false });
   }
