@@ -213,7 +213,7 @@ class HistoryMaker {
   readonly #prng: Prng;
   readonly #rules: RuleDrawer;
   readonly #table = new MemoryTable();
-  readonly #shapes: Readonly<Record<"a" | "b", Shape>>;
+  #shapes: Readonly<Record<"a" | "b", Shape>>;
   readonly #commands: Command[] = [];
   #verdict: Verdict | undefined;
   #time = START_MS;
@@ -234,6 +234,8 @@ class HistoryMaker {
 
   withRestores(): this {
     this.#hasRestores = true;
+    // Only a policy with periods outlasts its deletion.
+    this.#shapes = { ...this.#shapes, a: this.#prng.pick(SHAPES.filter(({ unit }) => unit !== undefined)) };
     return this;
   }
 

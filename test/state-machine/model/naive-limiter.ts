@@ -1100,9 +1100,11 @@ export class NaiveLimiter {
     const isAllowed = steps.every(({ charge, wait }) => wait === 0 || !charge.isEnforced);
     for (const [position, step] of isAllowed ? steps.entries() : []) {
       const { value = 0n } = step.after;
+      const overflows = value !== clamped(value);
+      if (overflows && step.charge.limit.cost >= 0n) return refusal("COUNTER_OVERFLOW", position);
       if (!("isSkipped" in step) && this.#refusesEvent(step.charge, check))
         return refusal("EVENT_CONFLICT", position);
-      if (value !== clamped(value)) return refusal("COUNTER_OVERFLOW", position);
+      if (overflows) return refusal("COUNTER_OVERFLOW", position);
     }
     const results: Changed[] = [];
     const direct: DirectUsage[] = [];
