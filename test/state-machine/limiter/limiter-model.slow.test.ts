@@ -210,7 +210,7 @@ describe("the limiter", () => {
 
   it("matches the reference model when overrides are restored in a deleted policy", () => {
     const reached = new Set<string>();
-    for (let seed = 1; seed <= sized(30, 120); seed++)
+    for (let seed = 1; seed <= sized(30, 200); seed++)
       expectAgreement(seed, WIDE, (name) => reached.add(name), 0, restoreHistory);
     expect(
       RESTORE_CASES.filter((name) => !reached.has(name)),
