@@ -270,6 +270,8 @@ export class NaiveLimiter {
   readonly #reached: (name: LimiterCase) => void;
   readonly #reachedInEvents: (name: EventCase) => void;
   readonly #observed = new WeakMap<Rebill, Uint8Array | undefined>();
+  /** The periods that the rules in the running request have written. */
+  readonly #unsettled: { created: string[]; direct: DirectUsage[] } = { created: [], direct: [] };
   #changes = 0;
   #now = 0;
 
@@ -343,7 +345,7 @@ export class NaiveLimiter {
 
   perform(operation: LimiterOperation, time: number): Outcome {
     this.#now = time;
-    if (operation.kind === "limit") return this.#check(operation, false);
+    if (operation.kind === "limit") return this.#checkAndSettle(operation);
     if (operation.kind === "plan") return this.#putPlan(operation);
     if (operation.kind === "assignment") return this.#assign(operation);
     if (operation.kind === "grant") return this.#grant(operation);
@@ -817,6 +819,14 @@ export class NaiveLimiter {
     return recordCalendar(changes, { subject, zone, anchor, serial: this.#changes + 1, since: this.#now });
   }
 
+  /** A policy learns of a direct write only after all events of the request. */
+  #checkAndSettle(check: CheckLimits): Outcome {
+    const outcome = this.#check(check, false);
+    for (const key of this.#unsettled.created.splice(0)) this.storeNewPeriod(key, this.#now);
+    for (const usage of this.#unsettled.direct.splice(0)) this.payDirectUsage(usage, this.#now);
+    return outcome;
+  }
+
   #check(check: CheckLimits, isDryRun: boolean): Outcome {
     if (check.isUsage !== true) return this.#decide(check, isDryRun);
     for (const [position, limit] of check.limits.entries()) {
@@ -1142,9 +1152,9 @@ export class NaiveLimiter {
       const counter = this.#counter(key);
       const expiry = this.findNewExpiry(key, now);
       if (counter !== undefined && expiry !== undefined) Object.assign(counter, { expiry });
-      this.storeNewPeriod(key, now);
     }
-    for (const usage of direct) this.payDirectUsage(usage, now);
+    if (!isDryRun) this.#unsettled.created.push(...created);
+    this.#unsettled.direct.push(...direct);
     return { kind: "done", results, verdicts, time: now, replayed: false };
   }
 
