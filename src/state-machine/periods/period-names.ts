@@ -1,6 +1,6 @@
 /** Reads the names that `calendar.ts` in src/node/service gives to periods. A name has its local start, but no time zone. */
 
-import { DAY_MS, defined } from "../../base/index.ts";
+import { DAY_MS, defined, memoize, memoizeLatest } from "../../base/index.ts";
 import type { PeriodUnit } from "./periods.ts";
 
 const YEAR = "(?<year>[12]\\d{3})";
@@ -35,6 +35,9 @@ export function isPeriodName(unit: PeriodUnit, name: string): boolean {
 /** `month` counts from 0. In a week, `day` is the day of the week. */
 type NameFields = Readonly<Record<"year" | "month" | "week" | "day" | "timeMs", number>>;
 
+/** An increment of a period without a row needs its name several times. */
+const findParser = memoize((unit: PeriodUnit) => memoizeLatest((name: string) => parseName(unit, name)));
+
 function parseName(unit: PeriodUnit, name: string): NameFields | undefined {
   const groups = NAMES[unit].exec(name)?.groups;
   if (groups === undefined) return undefined;
@@ -50,7 +53,7 @@ function parseName(unit: PeriodUnit, name: string): NameFields | undefined {
 
 /** The bounds that the period of this name has in UTC, ms since 1970. */
 export function parseUtcPeriod(unit: PeriodUnit, name: string): Record<"from" | "until", number> | undefined {
-  const fields = parseName(unit, name);
+  const fields = findParser(unit)(name);
   if (fields === undefined) return undefined;
   const { year, month, week, day, timeMs } = fields;
   // An anchor beyond the end of a month starts the period on its last day.
@@ -69,8 +72,7 @@ export function parseUtcPeriod(unit: PeriodUnit, name: string): Record<"from" | 
  * @param unit - a week, a month or a year.
  */
 export function findAnchorOffset(unit: PeriodUnit, name: string, anchoredAt: number): number {
-  const { year, month, day, timeMs } = defined(
-    parseName(unit, name),
+  const { year, month, day, timeMs } = defined(findParser(unit)(name),
     "periods: the name is that of a period",
   );
   const startOnDay = (first: number): number => (first + day - 1) * DAY_MS + timeMs;
