@@ -72,7 +72,8 @@ export function parseUtcPeriod(unit: PeriodUnit, name: string): Record<"from" | 
  * @param unit - a week, a month or a year.
  */
 export function findAnchorOffset(unit: PeriodUnit, name: string, anchoredAt: number): number {
-  const { year, month, day, timeMs } = defined(findParser(unit)(name),
+  const { year, month, day, timeMs } = defined(
+    findParser(unit)(name),
     "periods: the name is that of a period",
   );
   const startOnDay = (first: number): number => (first + day - 1) * DAY_MS + timeMs;

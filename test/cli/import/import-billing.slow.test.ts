@@ -1009,6 +1009,7 @@ describe("an import of counters", () => {
     ],
   ])("%s", async (_, content, stops) => {
     await client.limit({ policy: "llm", subject: "ada" });
+    if (content.includes(":2030-01")) await client.increment("llm:bob:2030-01");
     const { exitCode, error } = await run(content);
     expect([exitCode, /--usage llm.*--counters/.test(error)]).toEqual([stops ? 1 : 0, stops]);
     expect((await run(content, "--counters")).exitCode).toBe(0);
