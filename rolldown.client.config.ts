@@ -32,6 +32,12 @@ function manifest(): object {
     type: "commonjs",
     engines: { node: ">=26" },
     sideEffects: false,
+    // The public declarations do not import these.
+    files: [
+      "index.*",
+      "types",
+      "!types/client/{admin/{access,operations},encoding/{arguments,endpoints}}.d.ts",
+    ],
     main: "./index.cjs",
     types: "./types/client/index.d.ts",
     exports: {

@@ -176,6 +176,11 @@ import {
 } from "./readers.ts";
 `;
 
+/** Whether wire.ts has a table of readers with this name. */
+export function isDecoded(name: string): boolean {
+  return Object.hasOwn(DECODED, name);
+}
+
 /** The expected content of src/client/encoding/wire.ts. */
 export function generatedWire(): string {
   const registry = z.registry<{ id: string }>();

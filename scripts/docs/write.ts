@@ -7,6 +7,7 @@ import { ROUTES } from "../../src/api/routes/all.ts";
 import { COMMANDS } from "../../src/redis/commands.ts";
 import { apiReference } from "./api-reference.ts";
 import { CLI_FILE, generatedCli } from "./cli-reference.ts";
+import { ENDPOINTS_FILE, generatedEndpoints } from "./client-endpoints.ts";
 import { generatedWire, WIRE_FILE } from "./client-wire.ts";
 import { writeDiagrams } from "./diagrams.ts";
 import { generatedPython } from "./python-types.ts";
@@ -47,6 +48,7 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
   writeFileSync(REDIS_FILE, generatedRedis());
   writeFileSync(CLI_FILE, generatedCli());
   writeFileSync(WIRE_FILE, generatedWire());
+  writeFileSync(ENDPOINTS_FILE, generatedEndpoints());
   for (const [path, text] of generatedPython()) writeFileSync(path, text);
   await writeDiagrams();
 }

@@ -1,68 +1,66 @@
 import { NODE_ID } from "../../base/index.ts";
+import type { Api } from "../connection/api.ts";
 import type { Caller } from "../connection/call.ts";
-import type { HttpRequest } from "../connection/transport.ts";
 import { CHANGES, checkVariant } from "../encoding/arguments.ts";
 import type { CallLimits } from "../encoding/checks.ts";
 import {
   decodeBackup,
-  decodeLeader,
   decodeMembership,
   decodeMembershipDone,
   decodeMembershipPlan,
 } from "../encoding/decode.ts";
-import { printExact } from "../encoding/json.ts";
+import type { Endpoint, RequestValues } from "../encoding/endpoint.ts";
+import * as endpoints from "../encoding/endpoints.ts";
 import { OutcomeUnknown, Refused } from "../errors.ts";
 import type {
   BackupDownload,
+  CallOptions,
   Membership,
   MembershipChange,
   MembershipDone,
   MembershipPlan,
 } from "../types.ts";
 
-const MEMBERS = "/v1/cluster/members";
-const ACCEPT = { accept: "application/json" };
-/**
- * The timeout of one attempt to change the cluster, in ms. It exceeds the server's write timeout (5 s by default),
- * because a retry that came sooner would only interfere with the first attempt.
- */
-export const CHANGE_ATTEMPT_MS = 8_000;
 /**
  * The default timeout for a backup, ms. It is long because the node first takes a snapshot, which is slow with many
  * counters, and every retry would start another snapshot.
  */
 const BACKUP_MS = 120_000;
 
-export function listMembers(caller: Caller, limits: CallLimits): Promise<Membership> {
-  const request: HttpRequest = { method: "GET", path: `${MEMBERS}?from=leader`, headers: ACCEPT };
-  return caller.run({ ...limits, request, effect: { kind: "none" }, decode: decodeMembership });
+const MEMBER_ENDPOINTS = {
+  promote: endpoints.promoteMember,
+  remove: endpoints.removeMember,
+  replace: endpoints.replaceMember,
+  move: endpoints.moveMember,
+};
+
+export function listMembers(api: Api, options: CallOptions): Promise<Membership> {
+  return api.call(endpoints.listMembers, options, { query: { from: "leader" }, decode: decodeMembership });
 }
 
 export function planChange(
-  caller: Caller,
+  api: Api,
   change: MembershipChange,
-  limits: CallLimits,
+  options: CallOptions,
 ): Promise<MembershipPlan> {
-  const request = changeRequest(change, "?dryRun=true");
-  return caller.run({ ...limits, request, effect: { kind: "none" }, decode: decodeMembershipPlan });
+  const { endpoint, ...values } = describeChange(change);
+  return api.call(endpoint, options, { ...values, query: { dryRun: true }, decode: decodeMembershipPlan });
 }
 
 /**
  * Changes the membership. If the response is lost, reads the member list to find out whether the change was applied.
  */
 export async function makeChange(
-  caller: Caller,
+  api: Api,
   change: MembershipChange,
-  limits: CallLimits,
+  options: CallOptions,
 ): Promise<MembershipDone> {
-  const effect = { kind: "change" } as const;
-  const attemptTimeoutMs = CHANGE_ATTEMPT_MS;
-  const request = changeRequest(change, "");
+  const { endpoint, ...values } = describeChange(change);
   try {
-    return await caller.run({ ...limits, request, effect, attemptTimeoutMs, decode: decodeMembershipDone });
+    return await api.call(endpoint, options, { ...values, decode: decodeMembershipDone });
   } catch (error) {
     if (!(error instanceof OutcomeUnknown)) throw error;
-    const now = await listMembers(caller, limits).catch(() => undefined);
+    const now = await listMembers(api, options).catch(() => undefined);
     if (now === undefined || !isApplied(change, now)) throw error;
     const idsWithRole = (role: string): readonly string[] =>
       now.members.filter((member) => member.role === role).map(({ id }) => id);
@@ -71,22 +69,19 @@ export async function makeChange(
 }
 
 export async function transfer(
-  caller: Caller,
+  api: Api,
   to: string | undefined,
-  limits: CallLimits,
+  options: CallOptions,
 ): Promise<{ readonly id: string; readonly url: string }> {
   // Without a target, send the current leader's ID as `from`, so that a retry does not transfer leadership a second
   // time.
-  const from = to === undefined ? (await listMembers(caller, limits)).leader?.id : undefined;
+  const from = to === undefined ? (await listMembers(api, options)).leader?.id : undefined;
   const body = to !== undefined ? { to: checkedId(to) } : from !== undefined ? { from } : {};
-  const request: HttpRequest = post("/v1/cluster/transfer", body);
-  const effect = { kind: "change" } as const;
-  const attemptTimeoutMs = CHANGE_ATTEMPT_MS;
   try {
-    return await caller.run({ ...limits, request, effect, attemptTimeoutMs, decode: decodeLeader });
+    return (await api.call(endpoints.transferLeadership, options, { body })).leader;
   } catch (error) {
     if (!(error instanceof OutcomeUnknown)) throw error;
-    const now = await listMembers(caller, limits).catch(() => undefined);
+    const now = await listMembers(api, options).catch(() => undefined);
     const leader = now?.leader;
     const isDone = to === undefined ? from !== undefined && leader?.id !== from : leader?.id === to;
     if (leader === undefined || !isDone) throw error;
@@ -106,33 +101,15 @@ export function openBackup(caller: Caller, limits: CallLimits): Promise<BackupDo
   });
 }
 
-function changeRequest(change: MembershipChange, query: string): HttpRequest {
+function describeChange(
+  change: MembershipChange,
+): RequestValues & { readonly endpoint: Endpoint<object, string> } {
   checkVariant(CHANGES, change, "kind", change?.kind);
-  switch (change.kind) {
-    case "add": {
-      const { id, incarnation, peer, api } = change.member;
-      return post(MEMBERS + query, { id, incarnation, peer, api });
-    }
-    case "promote":
-      return { method: "POST", path: `${memberPath(change.id)}/promote${query}`, headers: ACCEPT };
-    case "remove":
-      return { method: "DELETE", path: memberPath(change.id) + query, headers: ACCEPT };
-    case "replace":
-      return post(`${memberPath(change.id)}/replace${query}`, { by: change.by });
-    case "move": {
-      const { peer, api } = change;
-      return { ...post(memberPath(change.id) + query, { peer, api }), method: "PATCH" };
-    }
+  if (change.kind === "add") {
+    const { id, incarnation, peer, api } = change.member;
+    return { endpoint: endpoints.addMember, body: { id, incarnation, peer, api } };
   }
-}
-
-function post(path: string, body: Readonly<Record<string, string | undefined>>): HttpRequest {
-  const headers = { ...ACCEPT, "content-type": "application/json" };
-  return { method: "POST", path, headers, body: printExact(body) };
-}
-
-function memberPath(id: string): string {
-  return `${MEMBERS}/${checkedId(id)}`;
+  return { endpoint: MEMBER_ENDPOINTS[change.kind], names: [checkedId(change.id)], body: change };
 }
 
 function checkedId(id: string): string {

@@ -1,45 +1,33 @@
 /** `client.changes`: who has changed a rule, a plan, a grant or a setting, and when. */
 
 import { PAGE_MAX } from "../../base/index.ts";
+import type { Api } from "../connection/api.ts";
+import { followCursor } from "../connection/pages.ts";
 import { OPTIONS } from "../encoding/arguments.ts";
-import { formatCount, formatQuery } from "../encoding/checks.ts";
-import * as wire from "../encoding/wire.ts";
-import { decoder, type Requests } from "../limiter/policies.ts";
+import * as endpoints from "../encoding/endpoints.ts";
 import type { ChangePage, ChangeRecord, ChangesOptions } from "./types.ts";
-
-const decodePage = decoder(wire.ChangeRecords);
 
 /**
  * Lists a change if the caller has the `read` or `customers` permission for the prefix `POLICY:` of each policy in it. The
  * changes of tokens and other settings need `operate`. Each method throws `Refused` or `Unavailable`.
  */
 export class Changes {
-  readonly #requests: Requests;
+  readonly #api: Api;
 
-  constructor(requests: Requests) {
-    this.#requests = requests;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   async page(options: ChangesOptions = {}): Promise<ChangePage> {
     OPTIONS.changes.check(options);
-    const { subject, policy, kind = [], limit, cursor } = options;
-    const query = new URLSearchParams(
-      formatQuery({ subject, policy, limit: formatCount("limit", limit), cursor }),
-    );
-    for (const one of [kind].flat()) query.append("kind", one);
-    const request = { method: "GET", path: `/v1/changes?${query}`.replace(/\?$/, ""), headers: {} } as const;
-    const { changes, next } = await this.#requests.read(request, options, decodePage);
-    return { changes, cursor: next };
+    return this.#api.page(endpoints.listChanges, options, { cursor: options.cursor });
   }
 
   /** Iterates over the changes of all pages, newest first. */
   async *list(options: ChangesOptions = {}): AsyncGenerator<ChangeRecord, void, void> {
     OPTIONS.changes.check(options);
-    let { cursor } = options;
-    do {
-      const page = await this.page({ ...options, limit: options.limit ?? PAGE_MAX, cursor });
-      yield* page.changes;
-      cursor = page.cursor;
-    } while (cursor !== undefined);
+    const limit = options.limit ?? PAGE_MAX;
+    const pages = followCursor((cursor) => this.page({ ...options, limit, cursor }), options.cursor);
+    for await (const page of pages) yield* page.changes;
   }
 }

@@ -19,6 +19,12 @@ export interface HttpRequest {
   readonly shareable?: "always" | "keyed" | "subject";
 }
 
+export function jsonHeaders({ headers, body }: HttpRequest): Record<string, string> {
+  const all: Record<string, string> = { accept: "application/json", ...headers };
+  if (body !== undefined) all["content-type"] = "application/json";
+  return all;
+}
+
 export interface Reply {
   /** {@link HIDDEN_REDIRECT} if a browser has hidden the response. */
   readonly status: number;

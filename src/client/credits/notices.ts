@@ -1,36 +1,28 @@
 /** `client.notices`: the notices about thresholds, and low or used-up credit. */
 
 import { PAGE_MAX } from "../../base/index.ts";
+import type { Api } from "../connection/api.ts";
 import { sleep } from "../connection/sleep.ts";
 import { OPTIONS } from "../encoding/arguments.ts";
-import { formatCount, formatQuery, milliseconds } from "../encoding/checks.ts";
-import * as wire from "../encoding/wire.ts";
+import { milliseconds } from "../encoding/checks.ts";
+import * as endpoints from "../encoding/endpoints.ts";
 import { Unavailable } from "../errors.ts";
-import { decoder, type Requests } from "../limiter/policies.ts";
 import type { FollowOptions, Notice, NoticePage, NoticesOptions } from "./types.ts";
 
 const POLL_MS = 1_000;
 
-const decodePage = decoder(wire.Notices);
-
 /** Lists the notices of the subjects for which the caller has the `read` or `customers` permission. */
 export class Notices {
-  readonly #requests: Requests;
+  readonly #api: Api;
 
-  constructor(requests: Requests) {
-    this.#requests = requests;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   /** @throws {Refused} | {Unavailable}, or the signal's reason. */
   async page(options: NoticesOptions = {}): Promise<NoticePage> {
     OPTIONS.notices.check(options);
-    const { limit, cursor } = options;
-    const query = formatQuery({ limit: formatCount("limit", limit), cursor });
-    return this.#requests.read(
-      { method: "GET", path: `/v1/notices${query}`, headers: {} },
-      options,
-      decodePage,
-    );
+    return this.#api.call(endpoints.listNotices, options, { cursor: options.cursor });
   }
 
   /**

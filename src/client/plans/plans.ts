@@ -1,6 +1,7 @@
 /** `client.plans` and `client.subjects`. Their methods throw the same errors as those of `client.policies`. */
 
 import { PAGE_MAX } from "../../base/index.ts";
+import type { Api } from "../connection/api.ts";
 import {
   OPTIONS,
   PLAN_LIMIT,
@@ -8,15 +9,15 @@ import {
   SCHEDULED_CHANGE,
   SUBJECT_PATCH,
 } from "../encoding/arguments.ts";
-import { formatQuery, formatTime } from "../encoding/checks.ts";
-import { printExact } from "../encoding/json.ts";
-import { boolean } from "../encoding/readers.ts";
+import { formatTime } from "../encoding/checks.ts";
+import { changeDecoder, decodeDeleted } from "../encoding/decode.ts";
+import { checkName } from "../encoding/endpoint.ts";
+import * as endpoints from "../encoding/endpoints.ts";
 import * as wire from "../encoding/wire.ts";
-import { eraseSubject, type StepSender } from "../erasure/steps.ts";
+import { erase } from "../erasure/erase.ts";
 import type { EraseOptions, Erasure } from "../erasure/types.ts";
 import { Refused } from "../errors.ts";
 import { encodeFields } from "../limiter/fields.ts";
-import { decoder, pathSegment, type Requests, sendChange } from "../limiter/policies.ts";
 import type { PolicyChange, PolicyChangeOptions } from "../limiter/policy-types.ts";
 import type { CallOptions } from "../types.ts";
 import type {
@@ -30,21 +31,15 @@ import type {
   SubjectRefusals,
 } from "./types.ts";
 
-const decodePlan = decoder(wire.Plan);
-const decodePlans = decoder(wire.Plans);
-const decodeStored = decoder<Plan & PolicyChange>({ ...wire.Plan, changed: boolean });
-const decodeDeleted = decoder({ changed: boolean });
-const decodeSubject = decoder(wire.Subject);
-const decodeFound = decoder(wire.FoundSubjects);
-const decodeRefusals = decoder(wire.SubjectRefusals);
-const decodeAssignment = decoder<Assignment & PolicyChange>({ ...wire.Assignment, changed: boolean });
+const decodeStored = changeDecoder(wire.Plan);
+const decodeAssignment = changeDecoder(wire.Assignment);
 
 /** A change needs the `policies` permission for each policy of the plan. Reads leave out the policies that the caller may not read. */
 export class Plans {
-  readonly #requests: Requests;
+  readonly #api: Api;
 
-  constructor(requests: Requests) {
-    this.#requests = requests;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   /**
@@ -62,15 +57,15 @@ export class Plans {
       PLAN_LIMIT.check(limit);
       return [policy, encodeFields("plan", limit)];
     });
-    const body = printExact({ limits: Object.fromEntries(limits) });
-    return sendChange(this.#requests, { method: "PUT", ...planTarget(name), body }, options, decodeStored);
+    const encoded = { limits: Object.fromEntries(limits) };
+    return this.#api.call(endpoints.putPlan, options, { names: [name], encoded, decode: decodeStored });
   }
 
   /** Returns undefined if the plan does not exist. */
   async get(name: string, options: CallOptions = {}): Promise<Plan | undefined> {
     OPTIONS.call.check(options);
     try {
-      return await this.#requests.read({ method: "GET", ...planTarget(name) }, options, decodePlan);
+      return await this.#api.call(endpoints.readPlan, options, { names: [name] });
     } catch (error) {
       if (error instanceof Refused && error.code === "PLAN_NOT_FOUND") return undefined;
       throw error;
@@ -80,8 +75,7 @@ export class Plans {
   /** Lists the plans by name. */
   async list(options: CallOptions = {}): Promise<readonly Plan[]> {
     OPTIONS.call.check(options);
-    const request = { method: "GET", path: "/v1/plans", headers: {} } as const;
-    return (await this.#requests.read(request, options, decodePlans)).plans;
+    return (await this.#api.call(endpoints.listPlans, options)).plans;
   }
 
   /**
@@ -93,57 +87,42 @@ export class Plans {
     options: CallOptions = {},
   ): AsyncGenerator<FoundSubjects["subjects"][number], void, void> {
     OPTIONS.call.check(options);
-    const query = `/v1/subjects?plan=${pathSegment("the name of a plan", name)}&limit=${PAGE_MAX}`;
-    for (let path: string | undefined = query; path !== undefined;) {
-      const page: FoundSubjects = await this.#requests.read(
-        { method: "GET", path, headers: {} },
-        options,
-        decodeFound,
-      );
+    checkName("plans", name);
+    const query = { plan: name, limit: PAGE_MAX };
+    for await (const page of this.#api.pages(endpoints.findSubjects, options, { query }))
       yield* page.subjects;
-      path = page.next && `${query}&cursor=${page.next}`;
-    }
   }
 
   /** @throws {Refused} PLAN_CONFLICT while any subject has the plan, or is scheduled to. */
   async delete(name: string, options: PolicyChangeOptions = {}): Promise<PolicyChange> {
     OPTIONS.changePolicy.check(options);
-    return sendChange(this.#requests, { method: "DELETE", ...planTarget(name) }, options, decodeDeleted);
+    return this.#api.call(endpoints.deletePlan, options, { names: [name], decode: decodeDeleted });
   }
 }
 
 export class Subjects {
-  readonly #requests: Requests;
-  readonly #steps: () => StepSender;
+  readonly #api: Api;
 
-  constructor(requests: Requests, steps: () => StepSender) {
-    this.#requests = requests;
-    this.#steps = steps;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   /** Reads a subject's plan, and its limit, usage and grants in each policy that the caller may read. */
   async get(subject: string, options: SubjectOptions = {}): Promise<Subject> {
     OPTIONS.subject.check(options);
-    const path = subjectTarget(subject).path + (options.limits === false ? "?limits=false" : "");
-    return this.#requests.read(
-      { method: "GET", path, headers: {}, shareable: "subject" },
-      options,
-      decodeSubject,
-    );
+    return this.#api.call(endpoints.readSubjectLimits, options, { names: [subject] });
   }
 
   /** Finds up to 20 subjects whose names contain the text, in any case. */
   async search(text: string, options: CallOptions = {}): Promise<FoundSubjects> {
     OPTIONS.call.check(options);
-    const path = `/v1/subjects${formatQuery({ search: text })}`;
-    return this.#requests.read({ method: "GET", path, headers: {} }, options, decodeFound);
+    return this.#api.call(endpoints.findSubjects, options, { query: { search: text } });
   }
 
   /** Lists the subject's refused calls that the nodes still have in memory. */
   async refusals(subject: string, options: CallOptions = {}): Promise<SubjectRefusals> {
     OPTIONS.call.check(options);
-    const path = `${subjectTarget(subject).path}/refusals`;
-    return this.#requests.read({ method: "GET", path, headers: {} }, options, decodeRefusals);
+    return this.#api.call(endpoints.listRefusals, options, { names: [subject] });
   }
 
   /**
@@ -158,9 +137,9 @@ export class Subjects {
   ): Promise<Assignment & PolicyChange> {
     SUBJECT_PATCH.check(patch);
     OPTIONS.changePolicy.check(options);
-    const { plan, next, newPeriod, asOf } = patch;
+    const { plan, next } = patch;
     if (next) SCHEDULED_CHANGE.check(next);
-    const body = printExact({
+    const encoded = {
       plan,
       next: next && {
         plan: next.plan,
@@ -169,11 +148,13 @@ export class Subjects {
         newPeriod: next.newPeriod,
       },
       ...encodeFields("override", patch, true),
-      newPeriod,
-      asOf: formatTime(asOf, "asOf"),
+    };
+    return this.#api.call(endpoints.assignPlan, options, {
+      names: [subject],
+      body: patch,
+      encoded,
+      decode: decodeAssignment,
     });
-    const request = { method: "PATCH", ...subjectTarget(subject), body, shareable: "subject" } as const;
-    return sendChange(this.#requests, request, options, decodeAssignment);
   }
 
   /**
@@ -182,14 +163,7 @@ export class Subjects {
    * @throws {OutcomeUnknown} for any error that may follow a partial erasure. A repeat completes the erasure.
    */
   async erase(subject: string, options: EraseOptions = {}): Promise<Erasure> {
-    return eraseSubject(this.#steps(), subjectTarget(subject).path, options);
+    OPTIONS.erase.check(options);
+    return erase(this.#api, subject, options);
   }
-}
-
-function planTarget(name: string) {
-  return { path: `/v1/plans/${pathSegment("the name of a plan", name)}`, headers: {} };
-}
-
-function subjectTarget(subject: string) {
-  return { path: `/v1/subjects/${pathSegment("the subject", subject)}`, headers: {} };
 }

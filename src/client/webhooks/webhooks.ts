@@ -1,35 +1,25 @@
 /** `client.webhooks`: the URLs to which the leader posts notices and closed periods. */
 
-import { CHANGE_ATTEMPT_MS } from "../admin/operations.ts";
-import { withReason } from "../changes/reason.ts";
-import type { Caller } from "../connection/call.ts";
+import type { Api } from "../connection/api.ts";
 import { randomId } from "../connection/random-id.ts";
-import type { HttpRequest } from "../connection/transport.ts";
 import { OPTIONS, WEBHOOK_PATCH } from "../encoding/arguments.ts";
-import { callLimits, formatTime } from "../encoding/checks.ts";
-import { printExact } from "../encoding/json.ts";
-import type { Readers } from "../encoding/readers.ts";
-import * as wire from "../encoding/wire.ts";
-import { decoder, pathSegment } from "../limiter/policies.ts";
+import * as endpoints from "../encoding/endpoints.ts";
 import type { CallOptions, ChangeOptions } from "../types.ts";
 import type { AddWebhookOptions, Webhook, WebhookPatch, WebhookRemoved, WebhookSecret } from "./types.ts";
 
-const PATH = "/v1/webhooks";
-const HEADERS = { accept: "application/json", "content-type": "application/json" };
+const HEADERS = { "content-type": "application/json" };
 
 /** Every method needs the operator's permission. If a new secret is lost with `OutcomeUnknown`, rotate it. */
 export class Webhooks {
-  readonly #caller: () => Caller;
+  readonly #api: Api;
 
-  constructor(caller: () => Caller) {
-    this.#caller = caller;
+  constructor(api: Api) {
+    this.#api = api;
   }
 
   async list(options: CallOptions = {}): Promise<readonly Webhook[]> {
     OPTIONS.call.check(options);
-    const request = { method: "GET", path: PATH, headers: HEADERS } as const;
-    const read = { request, effect: { kind: "none" }, decode: decoder(wire.Webhooks) } as const;
-    return (await this.#caller().run({ ...callLimits(options), ...read })).webhooks;
+    return (await this.#api.call(endpoints.listWebhooks, options, { headers: HEADERS })).webhooks;
   }
 
   /**
@@ -38,9 +28,7 @@ export class Webhooks {
    */
   async add(url: string, options: AddWebhookOptions = {}): Promise<WebhookSecret> {
     OPTIONS.addWebhook.check(options);
-    const { name, from, concurrency } = options;
-    const body = printExact({ url, name, from: formatTime(from), concurrency });
-    return this.#change({ method: "POST", path: PATH, body }, options, wire.WebhookSecret);
+    return this.#api.call(endpoints.addWebhook, options, { encoded: { url } });
   }
 
   /**
@@ -50,11 +38,7 @@ export class Webhooks {
   async rotate(name: string, options: ChangeOptions = {}): Promise<WebhookSecret> {
     OPTIONS.changeSetting.check(options);
     const headers = { ...HEADERS, "raftally-rotation": randomId() };
-    return this.#change(
-      { method: "POST", path: `${webhookPath(name)}/rotate`, headers },
-      options,
-      wire.WebhookSecret,
-    );
+    return this.#api.call(endpoints.rotateWebhookSecret, options, { names: [name], headers });
   }
 
   /**
@@ -65,8 +49,7 @@ export class Webhooks {
     const patch = typeof change === "string" ? { url: change } : change;
     WEBHOOK_PATCH.check(patch);
     OPTIONS.changeSetting.check(options);
-    const body = printExact({ url: patch.url, concurrency: patch.concurrency });
-    return this.#change({ method: "PATCH", path: webhookPath(name), body }, options, wire.Webhook);
+    return this.#api.call(endpoints.updateWebhook, options, { names: [name], body: patch });
   }
 
   /**
@@ -75,7 +58,7 @@ export class Webhooks {
    */
   async retry(name: string, options: ChangeOptions = {}): Promise<Webhook> {
     OPTIONS.changeSetting.check(options);
-    return this.#change({ method: "POST", path: `${webhookPath(name)}/retry` }, options, wire.Webhook);
+    return this.#api.call(endpoints.retryWebhook, options, { names: [name], headers: HEADERS });
   }
 
   /** @throws {Refused} WEBHOOK_NOT_FOUND. */
@@ -86,24 +69,6 @@ export class Webhooks {
   /** Like {@link remove}, and reports what was undelivered. */
   async removeWithReport(name: string, options: ChangeOptions = {}): Promise<WebhookRemoved> {
     OPTIONS.changeSetting.check(options);
-    return this.#change({ method: "DELETE", path: webhookPath(name) }, options, wire.WebhookRemoved);
+    return this.#api.call(endpoints.removeWebhook, options, { names: [name], headers: HEADERS });
   }
-
-  #change<T>(
-    request: Pick<HttpRequest, "method" | "path"> & Partial<HttpRequest>,
-    options: ChangeOptions,
-    readers: Readers<T>,
-  ): Promise<T> {
-    return this.#caller().run({
-      ...callLimits(options),
-      request: withReason({ headers: HEADERS, ...request }, options),
-      effect: { kind: "change" },
-      attemptTimeoutMs: CHANGE_ATTEMPT_MS,
-      decode: decoder(readers),
-    });
-  }
-}
-
-function webhookPath(name: string): string {
-  return `${PATH}/${pathSegment("the name of a webhook", name)}`;
 }
