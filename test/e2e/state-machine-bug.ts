@@ -4,8 +4,8 @@
  */
 
 import { Telemetry } from "../../src/node/index.ts";
-import { COUNTERS, CounterRows } from "../../src/state-machine/counters/counter-rows.ts";
 import { countOutcomes } from "../../src/state-machine/index.ts";
+import { COUNTERS, CounterRows } from "../../src/state-machine/storage/counter-rows/counter-rows.ts";
 
 function check(value: bigint): void {
   if (value === 666n) throw new TypeError("an injected bug");

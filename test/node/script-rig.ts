@@ -6,7 +6,7 @@ import type { ScriptHost } from "../../src/node/scripts/host.ts";
 import { ScriptSubmitter } from "../../src/node/scripts/submit.ts";
 import type { BundleResult, ScriptJob, ScriptResult, ScriptRound } from "../../src/node/service/index.ts";
 import { type Term, term } from "../../src/raft/index.ts";
-import { readMany } from "../../src/state-machine/counters/queries.ts";
+import { readMany } from "../../src/state-machine/features/counters/queries.ts";
 import {
   applyPayload,
   type Bundle,

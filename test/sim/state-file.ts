@@ -2,7 +2,6 @@
 
 import Sqlite, { type Database } from "better-sqlite3";
 import type { SnapshotMeta } from "../../src/raft/index.ts";
-import { SMALL_VALUES } from "../../src/state-machine/counters/small-rows.ts";
 import {
   EMPTY_TOTALS,
   type Flush,
@@ -12,6 +11,7 @@ import {
   type Totals,
   unpackArray,
 } from "../../src/state-machine/index.ts";
+import { SMALL_VALUES } from "../../src/state-machine/storage/counter-rows/small-rows.ts";
 import { withHeldAmounts } from "../../src/store/state/held-amounts.ts";
 import { RowWriter } from "../../src/store/state/row-writer.ts";
 import type { RowSource } from "../../src/store/state/scan.ts";

@@ -1,8 +1,8 @@
 /** Reads while many rows have expired, and are not removed yet. */
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { listPeriodCounters } from "../../src/state-machine/billing/period-counters.ts";
-import { readFewHolds } from "../../src/state-machine/counters/queries.ts";
+import { listPeriodCounters } from "../../src/state-machine/features/billing/period-counters.ts";
+import { readFewHolds } from "../../src/state-machine/features/counters/queries.ts";
 import { applyPayload, type Change, LIMITS, runQuery } from "../../src/state-machine/index.ts";
 import { boundedRows, runScan, stopIfDue } from "../../src/store/state/scan.ts";
 import { RowReader } from "../../src/store/state/sqlite-rows.ts";

@@ -7,7 +7,7 @@
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { defined, Prng } from "../../src/base/index.ts";
-import { readFewHolds } from "../../src/state-machine/counters/queries.ts";
+import { readFewHolds } from "../../src/state-machine/features/counters/queries.ts";
 import {
   applyPayload,
   decodePayload,
@@ -41,14 +41,7 @@ import { withBudgets } from "../state-machine/model/expiry-trace.ts";
 import { requires } from "../support/capability.ts";
 import { rangeEnds, slowCases } from "../support/cases.ts";
 import { expectEqual } from "../support/equal.ts";
-import {
-  checkOutRelease,
-  RELEASE_0_4,
-  RELEASE_0_5,
-  RELEASE_0_6,
-  RELEASE_0_7,
-  releasesSince,
-} from "../support/released.ts";
+import { RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_0_7, releasesSince } from "../support/released.ts";
 import { Current } from "./differential/current.ts";
 import { loadProgram, type Program } from "./differential/program.ts";
 import { dump } from "./differential/queries.ts";
@@ -198,8 +191,7 @@ it.for([
   "the state machine gives the same results and rows as release 0.4.0 for random %s, despite cache evictions, flushes and crashes",
   async ([, makeHistory, seeds], context) => {
     requires(context, "history");
-    const checkout = checkOutRelease(RELEASE_0_4.commit);
-    const release = await loadProgram(checkout);
+    const release = await loadProgram(RELEASE_0_4);
     for (let seed = 1; seed <= slowCases(2 + seeds); seed++)
       expectAgreement(release, seed, makeHistory(seed));
   },
@@ -220,7 +212,7 @@ it.for([
   "the state machine gives the same results and rows as release 0.5.0 for random %s, despite cache evictions, flushes and crashes",
   async ([, makeHistory], context) => {
     requires(context, "history");
-    const release = await loadProgram(checkOutRelease(RELEASE_0_5.commit));
+    const release = await loadProgram(RELEASE_0_5);
     let periodRows = 0;
     for (let seed = 1; seed <= slowCases(12); seed++) {
       expectAgreement(release, seed, makeHistory(seed, 60, 10 * (seed % 3)));
@@ -245,7 +237,7 @@ it.for(FORMAT_6_HISTORIES)(
   "the state machine gives the same results and rows as release 0.6.0 for random %s, despite cache evictions, flushes and crashes",
   async ([, makeHistory], context) => {
     requires(context, "history");
-    const release = await loadProgram(checkOutRelease(RELEASE_0_6.commit));
+    const release = await loadProgram(RELEASE_0_6);
     for (let seed = 1; seed <= slowCases(12); seed++)
       expectAgreement(release, seed, makeHistory(seed, 10 * (seed % 3)));
   },
@@ -279,7 +271,8 @@ function withDefaultTenants(history: readonly Payload[], seed: number): Payload[
 
 describe.each(rangeEnds(releasesSince(RELEASE_0_7)))(
   "the state machine compared with that of release $version, on random command histories",
-  ({ commit, clusterVersion }) => {
+  (released) => {
+    const { clusterVersion } = released;
     it.for<Histories[number]>([
       ...FORMAT_6_HISTORIES,
       ["changes during a backlog of expired holds", expiredHoldsHistory],
@@ -293,7 +286,7 @@ describe.each(rangeEnds(releasesSince(RELEASE_0_7)))(
       "gives the same results and rows for %s, through evictions, flushes and crashes",
       async ([, makeHistory], context) => {
         requires(context, "history");
-        const release = await loadProgram(checkOutRelease(commit));
+        const release = await loadProgram(released);
         const format = payloadFormat(clusterVersion);
         for (let seed = 1; seed <= slowCases(12); seed++) {
           const upgradeAt = 10 * (seed % 3);

@@ -3,7 +3,7 @@
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { defined, Prng } from "../../src/base/index.ts";
-import { readFewHolds } from "../../src/state-machine/counters/queries.ts";
+import { readFewHolds } from "../../src/state-machine/features/counters/queries.ts";
 import type { HoldsPage, HoldsRequest } from "../../src/state-machine/index.ts";
 import {
   applyPayload,

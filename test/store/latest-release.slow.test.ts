@@ -5,8 +5,8 @@ import { afterEach, beforeEach, expect, it, type TestContext } from "vitest";
 import { IncrementLog } from "../../bench/apply/entries.ts";
 import { Prng } from "../../src/base/index.ts";
 import type { Entry } from "../../src/raft/index.ts";
+import { fingerprintOf, OPERATION_KINDS } from "../../src/state-machine/entries/operations/all.ts";
 import * as machine from "../../src/state-machine/index.ts";
-import { fingerprintOf, OPERATION_KINDS } from "../../src/state-machine/operations/all.ts";
 import { openToRead } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { recordBusySubject } from "../state-machine/encoding/billing-logs.ts";
@@ -32,15 +32,11 @@ type Program = typeof OURS;
 const FORMAT = machine.payloadFormat(LATEST_RELEASE.clusterVersion);
 
 function loadRelease(context: TestContext): Promise<Program> {
-  const files = [
-    "state-machine/index.ts",
-    "state-machine/operations/all.ts",
-    "store/state/state-database.ts",
-  ];
-  return importLatestRelease(
-    context,
-    files.map((file) => `src/${file}`),
-  );
+  return importLatestRelease(context, [
+    "src/state-machine/index.ts",
+    "src/state-machine/entries/operations/all.ts",
+    "src/store/state/state-database.ts",
+  ]);
 }
 
 let directory = "";

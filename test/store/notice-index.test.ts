@@ -1,8 +1,8 @@
 import Database from "better-sqlite3";
 import { expect, it } from "vitest";
-import { NOTICE } from "../../src/state-machine/credits/codec.ts";
-import { packWithMsgpackr } from "../../src/state-machine/encoding/wire.ts";
+import { NOTICE } from "../../src/state-machine/features/books/codec.ts";
 import { NOTICE_SET, NOTICES_KEPT, noticeId } from "../../src/state-machine/index.ts";
+import { packWithMsgpackr } from "../../src/state-machine/storage/encoding/wire.ts";
 import { subjectKeys } from "../../src/store/state/subject-keys.ts";
 
 function createNotices() {

@@ -9,7 +9,7 @@ import {
   runQuery,
   WorkingSet,
 } from "../../src/state-machine/index.ts";
-import { LIMIT_STATES } from "../../src/state-machine/limiter/limit-state-rows.ts";
+import { LIMIT_STATES } from "../../src/state-machine/storage/working-set/limit-state-rows.ts";
 import { StoredState } from "../../src/store/state/stored-state.ts";
 import { check, putOverride, putPolicy } from "../state-machine/generators/limiter-commands.ts";
 import { SteppedFlush } from "./stepped-flush.ts";

@@ -6,7 +6,7 @@ import { BACKUP_SETTING, describeLog, parseSchedule } from "../../src/api/stream
 import { crc32c, defined, NEWEST_VERSION, versionFormats } from "../../src/base/index.ts";
 import type { NodeMeasures } from "../../src/node/service/index.ts";
 import { chainHash, type Entry, type EntryBody, index, nodeId, term } from "../../src/raft/index.ts";
-import { decodeChangedValue } from "../../src/state-machine/changes/codec.ts";
+import { decodeChangedValue } from "../../src/state-machine/features/changes/codec.ts";
 import { decodePayload, encodePayload, type Payload, payloadFormat } from "../../src/state-machine/index.ts";
 import { IdentityFile, initIdentity } from "../../src/store/directory/identity.ts";
 import { openStore } from "../../src/store/directory/open.ts";

@@ -3,7 +3,7 @@
 import Sqlite, { type Database } from "better-sqlite3";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { COUNTERS, type Item, type Totals, WorkingSet } from "../../src/state-machine/index.ts";
-import { OUTCOMES } from "../../src/state-machine/retries/outcome-rows.ts";
+import { OUTCOMES } from "../../src/state-machine/storage/working-set/outcome-rows.ts";
 import { readTable } from "../../src/store/state/sqlite-rows.ts";
 import { readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";

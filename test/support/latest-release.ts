@@ -5,16 +5,16 @@ import { join } from "node:path";
 import type { TestContext } from "vitest";
 import { ROOT } from "./build-once.ts";
 import { requires } from "./capability.ts";
-import { checkOutRelease, LATEST_RELEASE } from "./released.ts";
+import { LATEST_RELEASE } from "./released.ts";
+import { importRelease } from "./released-paths.ts";
 
-/** Returns the exports of all `files`, whose paths start at the root of the release. */
+/** Returns the exports of all `files`, whose paths start at the root of this clone. */
 export async function importLatestRelease<Exports>(
   context: TestContext,
   files: readonly string[],
 ): Promise<Exports> {
   requires(context, "history");
-  const checkout = checkOutRelease(LATEST_RELEASE.commit);
-  return Object.assign({}, ...(await Promise.all(files.map((file) => import(join(checkout, file))))));
+  return importRelease(LATEST_RELEASE, files);
 }
 
 /** Skips the test unless this clone is a patch of the latest release. A minor version may add fields and reword errors. */

@@ -1,6 +1,6 @@
 /** The releases, taken from the history of this clone: the data of each must open, and the latest must form a cluster with new nodes. */
 
-import { existsSync, symlinkSync } from "node:fs";
+import { symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { extractCommit } from "../../chaos/cluster/checkout.ts";
@@ -51,11 +51,6 @@ export const LATEST_RELEASE: Release = defined(RELEASES.at(-1), "test: there is 
 /** `first` and all later releases. Tests use this instead of a list, which would leave out the next release. */
 export function releasesSince(first: Release): readonly Release[] {
   return RELEASES.slice(RELEASES.indexOf(first));
-}
-
-/** The name of the state machine's folder in `src` and `test` of a checkout. */
-export function stateMachineFolder(checkout: string): string {
-  return existsSync(join(checkout, "src/counter")) ? "counter" : "state-machine";
 }
 
 /**

@@ -1,5 +1,5 @@
 /**
- * Decides how much background work (state-machine/apply/background.ts) each entry carries. A caller waits for all entries before its
+ * Decides how much background work (state-machine/entries/apply/background.ts) each entry carries. A caller waits for all entries before its
  * own, so only one entry at a time should reach the state machine with a *slice*: a budget that takes this leader a few ms. Between slices
  * the leader rests, which leaves CPU time for callers and flushes, and lets a slower follower catch up.
  *

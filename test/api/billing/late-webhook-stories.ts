@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, vi } from "vitest";
 import { Delivery, WEBHOOK_SETTING } from "../../../src/node/service/index.ts";
-import { LEDGER } from "../../../src/state-machine/credits/codec.ts";
+import { LEDGER } from "../../../src/state-machine/features/books/codec.ts";
 import type { Fields } from "../kits/limit-kit.ts";
 import { UsageBench } from "../kits/usage-kit.ts";
 

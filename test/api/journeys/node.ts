@@ -1,14 +1,14 @@
 /** The real routes and state machine in memory, first those of 0.5.0 if a history begins there. */
 
 import assert from "node:assert/strict";
-import { join } from "node:path";
 import { vi } from "vitest";
 import { type Api, createApi } from "../../../src/api/index.ts";
 import { RaftallyClient } from "../../../src/client/index.ts";
 import { Authenticator } from "../../../src/node/access/index.ts";
 import { searchAfterBacklog } from "../../state-machine/kits/running-steps.ts";
 import { checkingCredits } from "../../state-machine/model/credit-invariants.ts";
-import { checkOutRelease, RELEASE_0_5 } from "../../support/released.ts";
+import { RELEASE_0_5 } from "../../support/released.ts";
+import { importRelease } from "../../support/released-paths.ts";
 import { MemoryService } from "../kits/memory-service.ts";
 
 export interface Program {
@@ -19,10 +19,12 @@ export interface Program {
 
 const CURRENT: Program = { createApi, Authenticator, MemoryService };
 
-export async function loadRelease(): Promise<Program> {
-  const folder = checkOutRelease(RELEASE_0_5.commit);
-  const files = ["src/api/index", "src/access/index", "test/api/memory-service"];
-  return Object.assign({}, ...(await Promise.all(files.map((file) => import(join(folder, `${file}.ts`))))));
+export function loadRelease(): Promise<Program> {
+  return importRelease(RELEASE_0_5, [
+    "src/api/index.ts",
+    "src/node/access/index.ts",
+    "test/api/kits/memory-service.ts",
+  ]);
 }
 
 /** Needs a fake `Date`. */

@@ -1,7 +1,7 @@
 /** Answers queries about many counters in the simplest way, by looking at all of them. */
 
 import { compileGlob } from "../../../src/base/index.ts";
-import { pageOfHolds, readFewHolds } from "../../../src/state-machine/counters/queries.ts";
+import { pageOfHolds, readFewHolds } from "../../../src/state-machine/features/counters/queries.ts";
 import type { CounterRow, WorkingSet } from "../../../src/state-machine/index.ts";
 import type { Query, QueryAnswer } from "../../../src/store/index.ts";
 import { topKeys } from "../../../src/store/state/top-keys.ts";

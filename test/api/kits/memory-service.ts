@@ -34,7 +34,7 @@ import type {
 } from "../../../src/node/service/index.ts";
 import { ClusterWatch, periodAt, withUpgradeGate } from "../../../src/node/service/index.ts";
 import { nodeId } from "../../../src/raft/index.ts";
-import { readCounter } from "../../../src/state-machine/counters/queries.ts";
+import { readCounter } from "../../../src/state-machine/features/counters/queries.ts";
 import {
   applyPayload,
   type Combined,

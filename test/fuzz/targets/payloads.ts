@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import * as fc from "fast-check";
 import type { Prng } from "../../../src/base/index.ts";
-import { decodeOutcome, encodeOutcome } from "../../../src/state-machine/encoding/outcome-codec.ts";
+import { decodeOutcome, encodeOutcome } from "../../../src/state-machine/entries/retries/outcome-codec.ts";
 import {
   applyPayload,
   decodePayload,

@@ -1,8 +1,8 @@
 import { expect, it, onTestFinished } from "vitest";
 import { OLDEST_PEER_VERSION } from "../../../src/base/index.ts";
 import { ClusterWatch, nodeId, withUpgradeGate } from "../../../src/node/service/index.ts";
+import { definitionOf } from "../../../src/state-machine/entries/operations/all.ts";
 import type { Command } from "../../../src/state-machine/index.ts";
-import { definitionOf } from "../../../src/state-machine/operations/all.ts";
 import { MemoryService } from "../../api/kits/memory-service.ts";
 import { add, command } from "../../state-machine/generators/commands.ts";
 

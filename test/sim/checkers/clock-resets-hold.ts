@@ -5,7 +5,7 @@
 
 import { type Entry, majority, type NodeId } from "../../../src/raft/index.ts";
 import { applyPayload, type Limits, type Payload } from "../../../src/state-machine/index.ts";
-import { LIMIT_STATES } from "../../../src/state-machine/limiter/limit-state-rows.ts";
+import { LIMIT_STATES } from "../../../src/state-machine/storage/working-set/limit-state-rows.ts";
 import { decodeValid } from "../../state-machine/generators/commands.ts";
 import { MemoryTable } from "../../state-machine/kits/memory-table.ts";
 import type { Coverage } from "../coverage.ts";

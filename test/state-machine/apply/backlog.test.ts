@@ -2,7 +2,6 @@
 
 import { describe, expect, it } from "vitest";
 import { defined } from "../../../src/base/index.ts";
-import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
 import {
   applyPayload,
   EMPTY_TOTALS,
@@ -12,7 +11,8 @@ import {
   runQuery,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
+import { PERIODS } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { item, ticketAt, WIDE } from "../generators/commands.ts";
 import {
   check,

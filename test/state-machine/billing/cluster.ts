@@ -1,7 +1,6 @@
 /** The policy `p` as its users see it: the real state machine, two front ends, and a clock that the test sets. */
 
 import assert from "node:assert/strict";
-import { join } from "node:path";
 import { DAY_MS, NEWEST_VERSION } from "../../../src/base/index.ts";
 import { applyExpiry, type Erasure, eraseSubject } from "../../../src/node/service/index.ts";
 import { Limiter } from "../../../src/node/service/limiter/limiter.ts";
@@ -11,12 +10,13 @@ import {
   usagePage,
 } from "../../../src/node/service/limiter/usage-report.ts";
 import type { Steps } from "../../../src/node/service/read-steps.ts";
-import { listPeriodCounters } from "../../../src/state-machine/billing/period-counters.ts";
-import { CHANGE_SET } from "../../../src/state-machine/billing/row-ids.ts";
+import { listPeriodCounters } from "../../../src/state-machine/features/billing/period-counters.ts";
 import * as counter from "../../../src/state-machine/index.ts";
+import { CHANGE_SET } from "../../../src/state-machine/storage/period-rows/row-ids.ts";
 import type { Query, QueryAnswer } from "../../../src/store/index.ts";
 import { memorySource } from "../../store/memory-source.ts";
-import { checkOutRelease, RELEASE_0_4 } from "../../support/released.ts";
+import { RELEASE_0_4 } from "../../support/released.ts";
+import { importRelease } from "../../support/released-paths.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { RunningSteps } from "../kits/running-steps.ts";
 import { memorySubjectKeys } from "../kits/subject-keys.ts";
@@ -38,15 +38,13 @@ const CURRENT: Program = {
 
 /** Loads 0.4.0, the last release that infers periods. */
 export async function loadRelease(): Promise<Program> {
-  const folder = checkOutRelease(RELEASE_0_4.commit);
-  const files = [
-    "src/counter/index",
-    "src/service/limiter",
-    "src/service/usage-report",
-    "test/counter/memory-disk",
-  ];
-  const modules = await Promise.all(files.map((file) => import(join(folder, `${file}.ts`))));
-  return Object.assign({ format: 4, runQuery: modules[0].runLimiterQuery }, ...modules);
+  const released = await importRelease<Program & { runLimiterQuery: Program["runQuery"] }>(RELEASE_0_4, [
+    "src/state-machine/index.ts",
+    "src/node/service/limiter/limiter.ts",
+    "src/node/service/limiter/usage-report.ts",
+    "test/state-machine/kits/memory-disk.ts",
+  ]);
+  return { ...released, format: 4, runQuery: released.runLimiterQuery };
 }
 
 export interface Usage {

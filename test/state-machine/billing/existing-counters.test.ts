@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
 import type { Operation } from "../../../src/state-machine/index.ts";
+import { PERIODS } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
 import { Account, formatRows, MONTHLY } from "./account.ts";
 
 /** Applies the operation while the policy is deleted, as an import before its adoption does. */

@@ -1,7 +1,10 @@
 import { describe, expect, it, vi } from "vitest";
 import { DAY_MS } from "../../../src/base/index.ts";
-import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
-import { LIMIT_STATES, LimitStateRows } from "../../../src/state-machine/limiter/limit-state-rows.ts";
+import { PERIODS } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
+import {
+  LIMIT_STATES,
+  LimitStateRows,
+} from "../../../src/state-machine/storage/working-set/limit-state-rows.ts";
 import { Account, MONTHLY, OR_CURRENT, parseTime } from "./account.ts";
 
 it("refuses a redelivered event of an expired period, even after the policy's retention was raised", () => {

@@ -2,7 +2,7 @@
 
 import { expect, it } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
-import { listPeriodCounters } from "../../../src/state-machine/billing/period-counters.ts";
+import { listPeriodCounters } from "../../../src/state-machine/features/billing/period-counters.ts";
 import { EMPTY_TOTALS, WorkingSet } from "../../../src/state-machine/index.ts";
 import { add, apply, remove } from "../generators/commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";

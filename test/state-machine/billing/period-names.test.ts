@@ -6,7 +6,7 @@ import {
   findAnchorOffset,
   isPeriodName,
   parseUtcPeriod,
-} from "../../../src/state-machine/periods/period-names.ts";
+} from "../../../src/state-machine/storage/periods/period-names.ts";
 
 it("reads the bounds that the calendar gives to a name, exactly in UTC and within a zone's offset elsewhere", () => {
   const prng = new Prng(1);

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { defined } from "../../../src/base/index.ts";
 import { runQuery } from "../../../src/state-machine/index.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { add } from "../generators/commands.ts";
 import { putPolicy } from "../generators/limiter-commands.ts";
 import { nodeWith } from "../kits/limiter-node.ts";

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { DAY_MS } from "../../../src/base/index.ts";
 import { HOUR_MS } from "../../../src/node/service/time-zones.ts";
-import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
+import { PERIODS } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
 import { Account, formatRows, MONTHLY, parseTime } from "./account.ts";
 
 it("a late event and the invoice use January's higher limit if the customer's limit is lowered in February", () => {

@@ -1,13 +1,13 @@
 /** The author of a command in the log, as this program and release 2.0.0 read it. */
 
-import { join } from "node:path";
 import * as fc from "fast-check";
 import { pack, unpack } from "msgpackr";
 import { expect, it } from "vitest";
 import * as current from "../../../src/state-machine/index.ts";
 import { requires } from "../../support/capability.ts";
 import { cases } from "../../support/cases.ts";
-import { checkOutRelease, RELEASE_2_0 } from "../../support/released.ts";
+import { RELEASE_2_0 } from "../../support/released.ts";
+import { importRelease } from "../../support/released-paths.ts";
 import { asRetry, command, keyed, place, setting } from "../generators/commands.ts";
 
 const REVOCATION = setting(`${current.TOKEN_SETTING}shop`, undefined);
@@ -60,9 +60,7 @@ it.for([7, "ann", [], [7, {}], [["ann"], true, "more"]])(
 
 it("release 2.0.0 reads a command with an author as the same command without one, and finds its revocation", async (context) => {
   requires(context, "history");
-  const released: typeof current = await import(
-    join(checkOutRelease(RELEASE_2_0.commit), "src/state-machine/index.ts")
-  );
+  const released = await importRelease<typeof current>(RELEASE_2_0, ["src/state-machine/index.ts"]);
   for (const plain of COMMANDS) {
     const entry = encode({ ...plain, author: { by: "ann", reason: "ticket 7" } });
     expect(released.decodePayload(entry)).toEqual(released.decodePayload(encode(plain)));

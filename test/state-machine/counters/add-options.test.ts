@@ -1,7 +1,7 @@
 /** The compiler checks that each option of `Add` has a row in the table. These tests check the row and the codec. */
 
 import { describe, expect, it } from "vitest";
-import { isPlain } from "../../../src/state-machine/counters/operations/add-options.ts";
+import { isPlain } from "../../../src/state-machine/features/counters/operations/add-options.ts";
 import { type Add, decodePayload, encodePayload } from "../../../src/state-machine/index.ts";
 import { add, apply, item, keyed, periodsAt } from "../generators/commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";

@@ -1,7 +1,10 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { ChangeHistory, type CounterChange } from "../../../src/state-machine/counters/change-history.ts";
-import { CounterRows } from "../../../src/state-machine/counters/counter-rows.ts";
+import {
+  ChangeHistory,
+  type CounterChange,
+} from "../../../src/state-machine/storage/counter-rows/change-history.ts";
+import { CounterRows } from "../../../src/state-machine/storage/counter-rows/counter-rows.ts";
 import { cases } from "../../support/cases.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { applyPayload, type Limits, type Operation, outcomeOf } from "../../../src/state-machine/index.ts";
-import type { ColumnValue, Range } from "../../../src/state-machine/working-set/table.ts";
+import type { ColumnValue, Range } from "../../../src/state-machine/storage/tables/table.ts";
 import { add, item, remove, ticketAt, WIDE } from "../generators/commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { MemoryTable } from "../kits/memory-table.ts";

@@ -1,5 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { definitionOf, fingerprintOf } from "../../../src/state-machine/entries/operations/all.ts";
 import {
   applyPayload,
   type Change,
@@ -8,7 +9,6 @@ import {
   encodePayload,
   outcomeOf,
 } from "../../../src/state-machine/index.ts";
-import { definitionOf, fingerprintOf } from "../../../src/state-machine/operations/all.ts";
 import { cases } from "../../support/cases.ts";
 import { add, item, ticketAt, WIDE } from "../generators/commands.ts";
 import { fitsSecondFormat } from "../generators/old-formats.ts";

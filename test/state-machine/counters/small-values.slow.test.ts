@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { NEWEST_FORMATS, Prng } from "../../../src/base/index.ts";
-import { formatDecimal, parseDecimal } from "../../../src/state-machine/counters/decimal.ts";
+import { formatDecimal, parseDecimal } from "../../../src/state-machine/features/counters/decimal.ts";
 import {
   applyPayload,
   Combiner,

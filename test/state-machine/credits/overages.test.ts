@@ -4,8 +4,8 @@ import {
   limitOverages,
   splitOverages,
   sumOverages,
-} from "../../../src/state-machine/credits/overages.ts";
-import type { Overage } from "../../../src/state-machine/credits/types.ts";
+} from "../../../src/state-machine/features/books/overages.ts";
+import type { Overage } from "../../../src/state-machine/features/books/types.ts";
 
 const MINUTE_MS = 60_000;
 const span = (first: number, last: number, amount: number): Overage => ({

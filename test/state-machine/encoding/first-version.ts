@@ -1,19 +1,16 @@
 /** Finds the first cluster version whose logs can contain a command, so that tests can make entries of old formats. */
 
-import { join } from "node:path";
 import type { TestContext } from "vitest";
 import { commandVersion } from "../../../src/state-machine/index.ts";
 import { requires } from "../../support/capability.ts";
-import {
-  checkOutRelease,
-  RELEASE_1_1,
-  RELEASE_2_0,
-  RELEASE_3_0,
-  type Release,
-} from "../../support/released.ts";
+import { RELEASE_1_1, RELEASE_2_0, RELEASE_3_0, type Release } from "../../support/released.ts";
+import { importRelease } from "../../support/released-paths.ts";
 
-async function loadGate({ commit }: Release): Promise<typeof commandVersion> {
-  return (await import(join(checkOutRelease(commit), "src/state-machine/index.ts"))).commandVersion;
+async function loadGate(release: Release): Promise<typeof commandVersion> {
+  const machine = await importRelease<{ commandVersion: typeof commandVersion }>(release, [
+    "src/state-machine/index.ts",
+  ]);
+  return machine.commandVersion;
 }
 
 /** A release's upgrade gate knows only the versions after its oldest peer's. That of release 1.1.0 has all up to 10. */

@@ -2,7 +2,7 @@ import * as fc from "fast-check";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
 import { INT64_MIN } from "../../../src/base/index.ts";
-import { decodeOutcome, encodeOutcome } from "../../../src/state-machine/encoding/outcome-codec.ts";
+import { decodeOutcome, encodeOutcome } from "../../../src/state-machine/entries/retries/outcome-codec.ts";
 import { applyPayload, MalformedBytes, type Outcome } from "../../../src/state-machine/index.ts";
 import { cases } from "../../support/cases.ts";
 import { anyHistoryOfAnyFormat } from "../generators/billing-commands.ts";

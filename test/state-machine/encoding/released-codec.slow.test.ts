@@ -1,27 +1,18 @@
 /** Compares the encoder, the decoder and the fingerprints with those of the releases since 0.2.0, on extreme values. */
 
-import { existsSync } from "node:fs";
-import { join } from "node:path";
 import * as fc from "fast-check";
 import { describe, expect, it, type TestContext } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
 import { needsOfOperation } from "../../../src/node/access/index.ts";
-import { encodeOutcome } from "../../../src/state-machine/encoding/outcome-codec.ts";
+import { fingerprintOf } from "../../../src/state-machine/entries/operations/all.ts";
+import { encodeOutcome } from "../../../src/state-machine/entries/retries/outcome-codec.ts";
 import * as machine from "../../../src/state-machine/index.ts";
-import { fingerprintOf } from "../../../src/state-machine/operations/all.ts";
 import { mutateBytes } from "../../fuzz/bytes.ts";
 import { mutateMsgpack } from "../../fuzz/msgpack.ts";
 import { requires } from "../../support/capability.ts";
 import { ownSeed, rangeEnds, slowCases } from "../../support/cases.ts";
-import {
-  checkOutRelease,
-  RELEASE_0_2,
-  RELEASE_0_3,
-  RELEASE_0_4,
-  RELEASE_0_5,
-  releasesSince,
-  stateMachineFolder,
-} from "../../support/released.ts";
+import { RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, RELEASE_0_5, releasesSince } from "../../support/released.ts";
+import { importRelease } from "../../support/released-paths.ts";
 import { sample } from "../../support/sample.ts";
 import { anyBillingCommand, leaderPeriods } from "../generators/billing-commands.ts";
 import { anyCommand, WIDE } from "../generators/commands.ts";
@@ -47,8 +38,7 @@ const SEED = ownSeed(20_261_225);
 
 function load(context: TestContext): Promise<typeof current & { MemoryTable: typeof MemoryTable }> {
   requires(context, "history");
-  const checkout = checkOutRelease(RELEASE_0_2.commit);
-  return import(join(checkout, "src/counter/index.ts"));
+  return importRelease(RELEASE_0_2, ["src/state-machine/index.ts"]);
 }
 
 /** The release's names for fields and kinds of operations. */
@@ -194,9 +184,11 @@ describe("release 0.3.0", () => {
 
   async function loadThird(context: TestContext): Promise<Program> {
     requires(context, "history");
-    const folder = checkOutRelease(RELEASE_0_3.commit);
-    const files = ["counter/index.ts", "counter/fingerprint.ts", "access/permissions.ts"];
-    return Object.assign({}, ...(await Promise.all(files.map((file) => import(join(folder, "src", file))))));
+    return importRelease(RELEASE_0_3, [
+      "src/state-machine/index.ts",
+      "src/state-machine/entries/operations/all.ts",
+      "src/node/access/permissions.ts",
+    ]);
   }
 
   /** Extreme commands are often invalid, so half of the commands have ordinary values. */
@@ -284,15 +276,11 @@ describe.each(rangeEnds(releasesSince(RELEASE_0_4)))("release $version", (releas
     context: TestContext,
   ): Promise<typeof current & { fingerprintOf: typeof fingerprintOf }> {
     requires(context, "history");
-    const checkout = checkOutRelease(release.commit);
-    const folder = join(checkout, "src", stateMachineFolder(checkout));
-    // From 2.0.0 on, only the tests encode single operations.
-    const kit = join(checkout, "test/state-machine/kits/operation-bytes.ts");
-    return {
-      ...(existsSync(kit) && (await import(kit))),
-      ...(await import(join(folder, "index.ts"))),
-      ...(await import(join(folder, "operations/all.ts"))),
-    };
+    return importRelease(release, [
+      "test/state-machine/kits/operation-bytes.ts",
+      "src/state-machine/index.ts",
+      "src/state-machine/entries/operations/all.ts",
+    ]);
   }
 
   const operations = (...others: fc.Arbitrary<machine.Command>[]): machine.Operation[] =>

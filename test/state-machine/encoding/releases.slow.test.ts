@@ -1,26 +1,23 @@
 /** Compares this program with the codec and the state machine of each release. */
 
-import { existsSync } from "node:fs";
-import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import * as fc from "fast-check";
 import { describe, expect, it, type TestContext, vi } from "vitest";
-import { defined, SUBSCRIPTIONS_VERSION } from "../../../src/base/index.ts";
-import { OpenAccount } from "../../../src/state-machine/credits/account.ts";
-import { encodeOutcome } from "../../../src/state-machine/encoding/outcome-codec.ts";
+import { SUBSCRIPTIONS_VERSION } from "../../../src/base/index.ts";
+import { encodeOutcome } from "../../../src/state-machine/entries/retries/outcome-codec.ts";
+import { OpenAccount } from "../../../src/state-machine/features/books/account.ts";
 import * as machine from "../../../src/state-machine/index.ts";
 import { requires } from "../../support/capability.ts";
 import { ownSeed, rangeEnds, slowCases } from "../../support/cases.ts";
 import {
-  checkOutRelease,
   RELEASE_0_1,
   RELEASE_0_2,
   RELEASE_0_3,
   RELEASE_0_5,
   RELEASES,
   releasesSince,
-  stateMachineFolder,
 } from "../../support/released.ts";
+import { importRelease } from "../../support/released-paths.ts";
 import { anyBillingItem, anyHistoryOfAnyFormat, leaderPeriods } from "../generators/billing-commands.ts";
 import { add, anyItem, batch, item, keyed, periodsAt, SMALL } from "../generators/commands.ts";
 import { fitsFirstFormat, fitsSecondFormat } from "../generators/old-formats.ts";
@@ -89,25 +86,22 @@ function startComparison(
 /** The tests of credits have a range of their own, which begins with the first release that has plans. */
 const COMPARED = new Set([...rangeEnds(RELEASES), ...rangeEnds(releasesSince(RELEASE_0_5))]);
 
-describe.each([...COMPARED])("the code of release $version", ({ commit, clusterVersion }) => {
+describe.each([...COMPARED])("the code of release $version", (release) => {
+  const { clusterVersion } = release;
   const format = current.payloadFormat(clusterVersion);
 
   async function load(context: TestContext): Promise<Released> {
     requires(context, "history");
-    const checkout = checkOutRelease(commit);
-    const folder = stateMachineFolder(checkout);
     const firstVersion = await loadFirstVersion(context);
-    // The index of 2.0.0 does not export `encodeOutcome`.
-    const codec = join(checkout, "src", folder, "encoding", "outcome-codec.ts");
-    const released = {
-      ...(existsSync(codec) && (await import(codec))),
-      ...(await import(join(checkout, "src", folder, "index.ts"))),
-      knows: (item: machine.Item) => item.kind === "run" || firstVersion(item.command) <= clusterVersion,
+    const released = await importRelease<Omit<Released, "knows">>(release, [
+      "src/state-machine/entries/retries/outcome-codec.ts",
+      "src/state-machine/index.ts",
+      "test/state-machine/kits/memory-table.ts",
+    ]);
+    return {
+      ...released,
+      knows: (item) => item.kind === "run" || firstVersion(item.command) <= clusterVersion,
     };
-    // From 0.3.0 on, the table in memory belongs to the tests.
-    if ("MemoryTable" in released) return released;
-    const paths = ["kits", ""].map((kits) => join(checkout, "test", folder, kits, "memory-table.ts"));
-    return { ...released, ...(await import(defined(paths.find(existsSync), "the release has a table"))) };
   }
 
   /** The entry that a leader of the release proposes. */

@@ -1,10 +1,10 @@
 /** Row IDs and bytes are part of the digest, so these must stay as release 0.5.0 has written them. */
 
 import { expect, it } from "vitest";
-import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
 import { applyPayload, type Operation } from "../../../src/state-machine/index.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
-import { PLANS } from "../../../src/state-machine/plans/plan-rows.ts";
+import { PERIODS } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
+import { PLANS } from "../../../src/state-machine/storage/rules/plan-rows.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { item, WIDE } from "../generators/commands.ts";
 import {
   check,

@@ -1,8 +1,8 @@
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
-import { readWire } from "../../../src/state-machine/encoding/wire-reader.ts";
 import { encodePayload } from "../../../src/state-machine/index.ts";
+import { readWire } from "../../../src/state-machine/storage/encoding/wire-reader.ts";
 import { mutateBytes } from "../../fuzz/bytes.ts";
 import { mutateMsgpack } from "../../fuzz/msgpack.ts";
 import { cases, ownSeed } from "../../support/cases.ts";

@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
-import { readPast } from "../../../src/state-machine/billing/past.ts";
 import {
   calendarSerial,
   commandProblem,
   type Operation,
   runQuery,
 } from "../../../src/state-machine/index.ts";
+import { readPast } from "../../../src/state-machine/storage/rules/past.ts";
 import { add } from "../generators/commands.ts";
 import { eraseStep } from "../generators/erasure-commands.ts";
 import { check, DAY_MS, HOUR_MS, putOverride, putPolicy } from "../generators/limiter-commands.ts";

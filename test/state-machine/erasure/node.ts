@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { defined } from "../../../src/base/index.ts";
 import { type Erasure, eraseSubject } from "../../../src/node/service/index.ts";
-import type { Erase, StepResult } from "../../../src/state-machine/erasure/step.ts";
+import type { Erase, StepResult } from "../../../src/state-machine/features/erasure/step.ts";
 import {
   decodeStepResult,
   type IdempotencyToken,
@@ -13,7 +13,7 @@ import {
   type Policy,
   type Verdict,
 } from "../../../src/state-machine/index.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { add } from "../generators/commands.ts";
 import { check, putPolicy, type Settings } from "../generators/limiter-commands.ts";
 import { NEWEST_FORMAT } from "../generators/mixed-commands.ts";

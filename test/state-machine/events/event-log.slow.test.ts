@@ -1,15 +1,5 @@
 import { expect, it, vi } from "vitest";
 import { hash52, Prng } from "../../../src/base/index.ts";
-import { CHAINS } from "../../../src/state-machine/event-log/chains.ts";
-import { RUNS, SEGMENTS } from "../../../src/state-machine/event-log/id-index.ts";
-import { EVENT_LOG } from "../../../src/state-machine/event-log/log-rows.ts";
-import {
-  foldFilter,
-  OpenSegment,
-  Probe,
-  SEGMENT_EVENTS_MAX,
-  toWords,
-} from "../../../src/state-machine/event-log/run-format.ts";
 import {
   applyPayload,
   decodePayload,
@@ -21,6 +11,16 @@ import {
   TABLES,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
+import { CHAINS } from "../../../src/state-machine/storage/event-log/chains.ts";
+import { RUNS, SEGMENTS } from "../../../src/state-machine/storage/event-log/id-index.ts";
+import { EVENT_LOG } from "../../../src/state-machine/storage/event-log/log-rows.ts";
+import {
+  foldFilter,
+  OpenSegment,
+  Probe,
+  SEGMENT_EVENTS_MAX,
+  toWords,
+} from "../../../src/state-machine/storage/event-log/run-format.ts";
 import { add, item, remove } from "../generators/commands.ts";
 import { checkContracts } from "../kits/contracts.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";

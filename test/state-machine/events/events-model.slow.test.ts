@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
-import { readFewHolds } from "../../../src/state-machine/counters/queries.ts";
+import { readFewHolds } from "../../../src/state-machine/features/counters/queries.ts";
 import {
   EMPTY_TOTALS,
   type ListedEvent,

@@ -2,9 +2,8 @@
 
 import { describe, expect, it, vi } from "vitest";
 import { INT64_MIN } from "../../../src/base/index.ts";
-import { readFewHolds } from "../../../src/state-machine/counters/queries.ts";
-import { SUMS } from "../../../src/state-machine/counters/sum-rows.ts";
-import { EVENTS } from "../../../src/state-machine/events/event-rows.ts";
+import { fingerprintOf } from "../../../src/state-machine/entries/operations/all.ts";
+import { readFewHolds } from "../../../src/state-machine/features/counters/queries.ts";
 import {
   type Add,
   applyPayload,
@@ -17,7 +16,8 @@ import {
   readStatement,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { fingerprintOf } from "../../../src/state-machine/operations/all.ts";
+import { EVENTS } from "../../../src/state-machine/storage/counter-rows/event-rows.ts";
+import { SUMS } from "../../../src/state-machine/storage/counter-rows/sum-rows.ts";
 import { add, item, remove, set } from "../generators/commands.ts";
 import { check, DAY_MS, HOUR_MS, putPolicy, START_MS } from "../generators/limiter-commands.ts";
 import { firstVerdict, LimiterNode } from "../kits/limiter-node.ts";

@@ -1,7 +1,7 @@
 /** Shorthand for erasures and new expiries, and the front end's part of them. */
 
 import type { Prng } from "../../../src/base/index.ts";
-import type { Erase } from "../../../src/state-machine/erasure/step.ts";
+import type { Erase } from "../../../src/state-machine/features/erasure/step.ts";
 import {
   type CheckLimits,
   ERASED_ITEMS_MAX,
@@ -11,7 +11,7 @@ import {
   type SubjectKeys,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { item } from "./commands.ts";
 import { check, DAY_MS, HOUR_MS, putPolicy, withProposals } from "./limiter-commands.ts";
 import type { MixedEntry } from "./mixed-commands.ts";

@@ -10,7 +10,7 @@ import {
   outcomeOf,
   type Payload,
 } from "../../../src/state-machine/index.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 import { RunningSteps, readTable, searchAfterBacklog } from "../kits/running-steps.ts";
 import { withBudgets } from "../model/expiry-trace.ts";

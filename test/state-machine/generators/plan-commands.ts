@@ -18,9 +18,9 @@ import {
   perOf,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
-import { findOverrideAt } from "../../../src/state-machine/plans/plan-calendars.ts";
-import { PLANS } from "../../../src/state-machine/plans/plan-rows.ts";
+import { findOverrideAt } from "../../../src/state-machine/storage/rules/plan-calendars.ts";
+import { PLANS } from "../../../src/state-machine/storage/rules/plan-rows.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 import { drawSeat, withBlocks } from "./block-commands.ts";
 import { item, keyed, WIDE } from "./commands.ts";

@@ -1,12 +1,12 @@
 /** Records what a property has compared, so that its test fails if the histories lack an operation or a read. */
 
+import { OPERATION_KINDS } from "../../../src/state-machine/entries/operations/all.ts";
 import {
   type Item,
   type ItemOutcome,
   type Operation,
   QUERY_KINDS,
 } from "../../../src/state-machine/index.ts";
-import { OPERATION_KINDS } from "../../../src/state-machine/operations/all.ts";
 
 const REQUIRED: readonly string[] = [
   ...OPERATION_KINDS.map((kind) => `operation ${kind}`),

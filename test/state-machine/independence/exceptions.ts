@@ -1,7 +1,5 @@
 /** The results that may depend on the budget. Each is listed in src/state-machine/DESIGN.md or billing/DESIGN.md. */
 
-import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
-import { ownerOf } from "../../../src/state-machine/events/id-sets.ts";
 import {
   CHANGE_KEPT_MS,
   type Change,
@@ -27,9 +25,14 @@ import {
   type StateAnswer,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { LIMIT_STATES, OFFSET_SUFFIX } from "../../../src/state-machine/limiter/limit-state-rows.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
-import { PLANS } from "../../../src/state-machine/plans/plan-rows.ts";
+import { PERIODS } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
+import { PLANS } from "../../../src/state-machine/storage/rules/plan-rows.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
+import { ownerOf } from "../../../src/state-machine/storage/tables/id-sets.ts";
+import {
+  LIMIT_STATES,
+  OFFSET_SUFFIX,
+} from "../../../src/state-machine/storage/working-set/limit-state-rows.ts";
 import { listKeys } from "./reads.ts";
 
 const HUGE = 2n ** 40n;

@@ -1,7 +1,6 @@
 /** Reads of every kind, about the counters and rules of a history. */
 
 import { defined } from "../../../src/base/index.ts";
-import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
 import {
   type Command,
   encodeBundle,
@@ -13,7 +12,8 @@ import {
   type StateQuery,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
+import { PERIODS } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { MIXED_IDS, MIXED_KEYS } from "../generators/mixed-commands.ts";
 import { SUBJECTS } from "../generators/plan-commands.ts";
 

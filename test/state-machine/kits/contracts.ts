@@ -1,10 +1,10 @@
 /** The contracts inside a working set that no outcome shows. Nodes that all break one still agree on their digests. */
 
 import { assert } from "../../../src/base/index.ts";
-import { SEGMENTS } from "../../../src/state-machine/event-log/id-index.ts";
-import { segmentSize } from "../../../src/state-machine/event-log/run-format.ts";
 import { TABLES, type WorkingSet } from "../../../src/state-machine/index.ts";
-import { MapRows } from "../../../src/state-machine/working-set/map-rows.ts";
+import { SEGMENTS } from "../../../src/state-machine/storage/event-log/id-index.ts";
+import { segmentSize } from "../../../src/state-machine/storage/event-log/run-format.ts";
+import { MapRows } from "../../../src/state-machine/storage/tables/map-rows.ts";
 
 /** Call this between entries. It changes no cache. */
 export function checkContracts(workingSet: WorkingSet): void {

@@ -1,7 +1,6 @@
 /** The real working set over a fake disk, flushed after each entry, with methods that let tests inspect its rows. */
 
 import type { Hash52 } from "../../../src/base/index.ts";
-import { IDS } from "../../../src/state-machine/counters/id-rows.ts";
 import {
   COUNTERS,
   type CounterRow,
@@ -16,7 +15,8 @@ import {
   type Totals,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { SESSIONS } from "../../../src/state-machine/retries/session-rows.ts";
+import { IDS } from "../../../src/state-machine/storage/counter-rows/id-rows.ts";
+import { SESSIONS } from "../../../src/state-machine/storage/working-set/session-rows.ts";
 import { MemoryDisk } from "./memory-disk.ts";
 import { memorySubjectKeys } from "./subject-keys.ts";
 

@@ -1,12 +1,12 @@
 /** Encodes and decodes one operation, as it is stored inside a log entry. */
 
-import { unpackArray } from "../../../src/state-machine/encoding/wire.ts";
-import { WireWriter } from "../../../src/state-machine/encoding/wire-writer.ts";
 import {
   definitionOf,
   OPERATION_DECODER,
   type Operation,
-} from "../../../src/state-machine/operations/all.ts";
+} from "../../../src/state-machine/entries/operations/all.ts";
+import { unpackArray } from "../../../src/state-machine/storage/encoding/wire.ts";
+import { WireWriter } from "../../../src/state-machine/storage/encoding/wire-writer.ts";
 
 const writer = new WireWriter();
 

@@ -1,10 +1,10 @@
 /** The source of the scans for subjects, over the rows of a fake disk. */
 
 import { defined } from "../../../src/base/index.ts";
-import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
 import { NOTICE_SET, type StoredRows, type SubjectKeys, TABLES } from "../../../src/state-machine/index.ts";
 import { compareKeys } from "../../../src/state-machine/keys.ts";
-import { PLANS } from "../../../src/state-machine/plans/plan-rows.ts";
+import { PERIODS } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
+import { PLANS } from "../../../src/state-machine/storage/rules/plan-rows.ts";
 
 interface Keyed {
   readonly key?: string;

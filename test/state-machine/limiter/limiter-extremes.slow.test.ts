@@ -3,6 +3,7 @@
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { DURATION_MS_MAX, INT64_MAX, TIMESTAMP_MS_MAX } from "../../../src/base/index.ts";
+import { definitionOf } from "../../../src/state-machine/entries/operations/all.ts";
 import {
   applyPayload,
   type Command,
@@ -21,8 +22,7 @@ import {
   packOutcomes,
   unpackOutcomes,
 } from "../../../src/state-machine/index.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
-import { definitionOf } from "../../../src/state-machine/operations/all.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { cases, least, ownSeed } from "../../support/cases.ts";
 import {
   extremeErasureCommand,

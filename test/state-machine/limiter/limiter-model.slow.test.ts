@@ -9,7 +9,10 @@ import {
   runQuery,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { LIMIT_STATES, OFFSET_SUFFIX } from "../../../src/state-machine/limiter/limit-state-rows.ts";
+import {
+  LIMIT_STATES,
+  OFFSET_SUFFIX,
+} from "../../../src/state-machine/storage/working-set/limit-state-rows.ts";
 import { sized, slowCases } from "../../support/cases.ts";
 import { SMALL, WIDE, withRetries } from "../generators/commands.ts";
 import { erasureHistory, LEAVER, STAYER } from "../generators/erasure-history.ts";

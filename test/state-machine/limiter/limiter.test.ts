@@ -3,9 +3,9 @@
 import { describe, expect, it } from "vitest";
 import { defined, Prng } from "../../../src/base/index.ts";
 import { Limiter } from "../../../src/node/service/index.ts";
-import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
 import { LIMITS } from "../../../src/state-machine/index.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
+import { PERIODS } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { cases, least } from "../../support/cases.ts";
 import { add, keyed, OPEN, place } from "../generators/commands.ts";
 import {

@@ -5,19 +5,11 @@
 
 import { inspect, isDeepStrictEqual } from "node:util";
 import { CHANGE_KINDS, DAY_MS, versionFormats } from "../../../src/base/index.ts";
-import type { Transaction } from "../../../src/state-machine/apply/transaction.ts";
-import { lineageSet } from "../../../src/state-machine/billing/past.ts";
-import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
-import {
-  ASSIGNMENT_SET,
-  periodId,
-  recordId,
-  subjectSeries,
-} from "../../../src/state-machine/billing/row-ids.ts";
-import { Series } from "../../../src/state-machine/billing/series.ts";
-import { readChangeRecords } from "../../../src/state-machine/changes/queries.ts";
-import { readChange } from "../../../src/state-machine/changes/records.ts";
-import { OpenAccount } from "../../../src/state-machine/credits/account.ts";
+import { OPERATION_KINDS } from "../../../src/state-machine/entries/operations/all.ts";
+import { OpenAccount } from "../../../src/state-machine/features/books/account.ts";
+import { readChangeRecords } from "../../../src/state-machine/features/changes/queries.ts";
+import { readChange } from "../../../src/state-machine/features/changes/records.ts";
+import { hasAdoptionBegun } from "../../../src/state-machine/features/limiter/adoption.ts";
 import {
   type Author,
   type DecodedPayload,
@@ -31,12 +23,20 @@ import {
   type Policy,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { hasAdoptionBegun } from "../../../src/state-machine/limiter/adoption.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
-import { OPERATION_KINDS } from "../../../src/state-machine/operations/all.ts";
-import { findOverrideAt } from "../../../src/state-machine/plans/plan-calendars.ts";
-import { PLANS } from "../../../src/state-machine/plans/plan-rows.ts";
-import { assignmentAt } from "../../../src/state-machine/plans/types.ts";
+import { PERIODS } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
+import {
+  ASSIGNMENT_SET,
+  periodId,
+  recordId,
+  subjectSeries,
+} from "../../../src/state-machine/storage/period-rows/row-ids.ts";
+import { Series } from "../../../src/state-machine/storage/period-rows/series.ts";
+import { lineageSet } from "../../../src/state-machine/storage/rules/past.ts";
+import { findOverrideAt } from "../../../src/state-machine/storage/rules/plan-calendars.ts";
+import { PLANS } from "../../../src/state-machine/storage/rules/plan-rows.ts";
+import { assignmentAt } from "../../../src/state-machine/storage/rules/plan-types.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
+import type { Transaction } from "../../../src/state-machine/storage/transaction/transaction.ts";
 import { Violation } from "../../sim/violation.ts";
 
 const KEPT_MS = 400 * DAY_MS;

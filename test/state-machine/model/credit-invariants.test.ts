@@ -1,10 +1,10 @@
 import { expect, it } from "vitest";
 import { defined, InvariantViolation } from "../../../src/base/index.ts";
-import { PERIODS } from "../../../src/state-machine/billing/period-rows.ts";
-import { OpenAccount } from "../../../src/state-machine/credits/account.ts";
-import type { Account, Grant, Ledger } from "../../../src/state-machine/credits/types.ts";
+import { OpenAccount } from "../../../src/state-machine/features/books/account.ts";
+import type { Account, Grant, Ledger } from "../../../src/state-machine/features/books/types.ts";
 import { applyPayload, type Operation } from "../../../src/state-machine/index.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
+import { PERIODS } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { item, WIDE } from "../generators/commands.ts";
 import { check, DAY_MS, putPolicy, START_MS, withProposals } from "../generators/limiter-commands.ts";
 import { putGrant } from "../generators/plan-commands.ts";

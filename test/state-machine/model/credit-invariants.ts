@@ -1,16 +1,20 @@
 /**
- * The invariants of ledgers and accounts, which src/state-machine/billing/DESIGN.md lists. They need no model, and concern only rows of
+ * The invariants of ledgers and accounts, which src/state-machine/features/billing/DESIGN.md lists. They need no model, and concern only rows of
  * the table `periods`, so an entry can break them only for the subjects whose rows it writes.
  */
 
 import { inspect } from "node:util";
-import { lineageSet, readPast } from "../../../src/state-machine/billing/past.ts";
-import { PERIODS, PeriodRows, type PolicySubject } from "../../../src/state-machine/billing/period-rows.ts";
-import { liveId, periodId } from "../../../src/state-machine/billing/row-ids.ts";
-import { OpenAccount } from "../../../src/state-machine/credits/account.ts";
-import type { Account, Draw, Grant, Ledger } from "../../../src/state-machine/credits/types.ts";
+import { OpenAccount } from "../../../src/state-machine/features/books/account.ts";
+import type { Account, Draw, Grant, Ledger } from "../../../src/state-machine/features/books/types.ts";
 import type { WorkingSet } from "../../../src/state-machine/index.ts";
-import { RULES } from "../../../src/state-machine/limiter/rule-rows.ts";
+import {
+  PERIODS,
+  PeriodRows,
+  type PolicySubject,
+} from "../../../src/state-machine/storage/period-rows/period-rows.ts";
+import { liveId, periodId } from "../../../src/state-machine/storage/period-rows/row-ids.ts";
+import { lineageSet, readPast } from "../../../src/state-machine/storage/rules/past.ts";
+import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { Violation } from "../../sim/violation.ts";
 
 type FullLedger = Ledger & { readonly draws: readonly Draw[] };

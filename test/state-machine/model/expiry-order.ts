@@ -1,8 +1,8 @@
 /** The order in which an entry removes expired rows. It depends on the generations of IDs, which the naive model lacks. */
 
-import { expiryRowHash } from "../../../src/state-machine/counters/expiry-rows.ts";
-import { idSetName, ownerOf } from "../../../src/state-machine/events/id-sets.ts";
 import type { ExpiryRow, WorkingSet } from "../../../src/state-machine/index.ts";
+import { expiryRowHash } from "../../../src/state-machine/storage/counter-rows/expiry-rows.ts";
+import { idSetName, ownerOf } from "../../../src/state-machine/storage/tables/id-sets.ts";
 
 const ALL = 1_000_000;
 

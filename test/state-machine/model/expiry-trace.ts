@@ -4,8 +4,7 @@
  */
 
 import { NEWEST_FORMATS, Prng } from "../../../src/base/index.ts";
-import { WriteSet } from "../../../src/state-machine/apply/write-set.ts";
-import { PERIOD_TIMER } from "../../../src/state-machine/billing/period-writes.ts";
+import { PERIOD_TIMER } from "../../../src/state-machine/features/books/period-writes.ts";
 import {
   applyPayload,
   type ExpiryRow,
@@ -14,8 +13,9 @@ import {
   type Payload,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { LimitStateRows } from "../../../src/state-machine/limiter/limit-state-rows.ts";
-import { PlanRows } from "../../../src/state-machine/plans/plan-rows.ts";
+import { PlanRows } from "../../../src/state-machine/storage/rules/plan-rows.ts";
+import { WriteSet } from "../../../src/state-machine/storage/transaction/write-set.ts";
+import { LimitStateRows } from "../../../src/state-machine/storage/working-set/limit-state-rows.ts";
 
 export interface Release {
   readonly key: string;

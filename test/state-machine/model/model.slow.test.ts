@@ -1,8 +1,8 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { idSetName } from "../../../src/state-machine/events/id-sets.ts";
+import { storedKey } from "../../../src/state-machine/entries/retries/tenants.ts";
 import { applyPayload, type Limits, type Operation, type Payload } from "../../../src/state-machine/index.ts";
-import { storedKey } from "../../../src/state-machine/retries/tenants.ts";
+import { idSetName } from "../../../src/state-machine/storage/tables/id-sets.ts";
 import { slowCases } from "../../support/cases.ts";
 import { expectEqual } from "../../support/equal.ts";
 import { anyBillingHistory } from "../generators/billing-commands.ts";

@@ -1,5 +1,6 @@
 /** Changes of subjects' plans and calendars in the naive model. */
 
+import type { AssignmentResult } from "../../../src/state-machine/features/plans/assignments.ts";
 import type {
   Assign,
   Assignment,
@@ -10,7 +11,6 @@ import type {
   RefusalCode,
   ResolvedAnchor,
 } from "../../../src/state-machine/index.ts";
-import type { AssignmentResult } from "../../../src/state-machine/plans/assignments.ts";
 import { CALENDARS_MAX, type CalendarChange, type Era, listEras, recordCalendar } from "./naive-calendars.ts";
 import type { NaiveCredits } from "./naive-credits.ts";
 import type { NaivePeriods } from "./naive-periods.ts";

@@ -7,10 +7,10 @@
  * model forgets. And a lone step for the plan changes the limit of closed periods, which `PlanAudit` reports.
  */
 
-import type { ApplyExpiry } from "../../../src/state-machine/billing/apply-expiry.ts";
-import type { Erase, StepResult } from "../../../src/state-machine/erasure/step.ts";
+import type { ApplyExpiry } from "../../../src/state-machine/features/billing/apply-expiry.ts";
+import type { Erase, StepResult } from "../../../src/state-machine/features/erasure/step.ts";
 import type { Notice } from "../../../src/state-machine/index.ts";
-import { PERIOD_UNITS } from "../../../src/state-machine/periods/periods.ts";
+import { PERIOD_UNITS } from "../../../src/state-machine/storage/periods/periods.ts";
 import type { LimiterCounters } from "./naive-account.ts";
 import type { Policy } from "./naive-assignments.ts";
 import type { NaivePeriod } from "./naive-periods.ts";

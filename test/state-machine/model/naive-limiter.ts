@@ -7,14 +7,15 @@
 
 import { defined, INT64_MAX } from "../../../src/base/index.ts";
 import type { CalendarPeriod } from "../../../src/node/service/calendar.ts";
-import type { DirectUsage } from "../../../src/state-machine/apply/open-counters.ts";
-import type { ApplyExpiry } from "../../../src/state-machine/billing/apply-expiry.ts";
+import type { ApplyExpiry } from "../../../src/state-machine/features/billing/apply-expiry.ts";
 import {
   decodeRebillResults,
   type Rebill,
   toRebillOutcome,
-} from "../../../src/state-machine/credits/rebill-operation.ts";
-import type { Erase } from "../../../src/state-machine/erasure/step.ts";
+} from "../../../src/state-machine/features/credits/rebill-operation.ts";
+import type { Erase } from "../../../src/state-machine/features/erasure/step.ts";
+import { toRuleOutcome } from "../../../src/state-machine/features/limiter/operations/policy.ts";
+import { toPlanOutcome } from "../../../src/state-machine/features/plans/operations.ts";
 import {
   type Assign,
   type Calendar,
@@ -40,10 +41,9 @@ import {
   type RuleResult,
   type Verdict,
 } from "../../../src/state-machine/index.ts";
-import { closingTime } from "../../../src/state-machine/limiter/closing.ts";
-import { toRuleOutcome } from "../../../src/state-machine/limiter/operations/policy.ts";
-import { encodedOutcome } from "../../../src/state-machine/operations/definition.ts";
-import { toPlanOutcome } from "../../../src/state-machine/plans/operations.ts";
+import { closingTime } from "../../../src/state-machine/storage/rules/closing.ts";
+import { encodedOutcome } from "../../../src/state-machine/storage/transaction/definition.ts";
+import type { DirectUsage } from "../../../src/state-machine/storage/transaction/open-counters.ts";
 import type { Timer } from "./expiry-trace.ts";
 import {
   type Account,

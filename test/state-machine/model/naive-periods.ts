@@ -4,7 +4,7 @@
  * a name may have been used before.
  */
 
-import type { NamedPeriod } from "../../../src/state-machine/billing/named-periods.ts";
+import type { NamedPeriod } from "../../../src/state-machine/features/billing/named-periods.ts";
 import { LONGEST_PERIOD_MS, type PeriodProposal, type PeriodUnit } from "../../../src/state-machine/index.ts";
 import { type Era, findCalendarPeriod } from "./naive-calendars.ts";
 import type { Counter } from "./naive-events.ts";

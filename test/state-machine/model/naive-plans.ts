@@ -1,5 +1,6 @@
 /** Plans and their subjects in the naive model, which counts nothing that it can search for. */
 
+import type { PlanResult } from "../../../src/state-machine/features/plans/plan-changes.ts";
 import type {
   Assignment,
   PlanLimit,
@@ -8,8 +9,7 @@ import type {
   PutPlan,
   RefusalCode,
 } from "../../../src/state-machine/index.ts";
-import type { PlanResult } from "../../../src/state-machine/plans/plan-changes.ts";
-import type { StoredAssignment } from "../../../src/state-machine/plans/types.ts";
+import type { StoredAssignment } from "../../../src/state-machine/storage/rules/plan-types.ts";
 
 /** The rules of plans, grants, slots and notices, which the model reports when they decide an outcome. */
 export const PLAN_CASES = [

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
+import { settingTooLong } from "../../../src/state-machine/entries/operations/setting.ts";
 import { decodePayload, encodePayload, type Outcome } from "../../../src/state-machine/index.ts";
-import { settingTooLong } from "../../../src/state-machine/operations/setting.ts";
 import { add, apply, item, keyed, setting } from "../generators/commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { fieldNames } from "../../../src/base/index.ts";
-import { decodePlanLimits, encodePlanLimits } from "../../../src/state-machine/plans/codec.ts";
-import type { PlanLimit } from "../../../src/state-machine/plans/types.ts";
+import { decodePlanLimits, encodePlanLimits } from "../../../src/state-machine/storage/rules/plan-codec.ts";
+import type { PlanLimit } from "../../../src/state-machine/storage/rules/plan-types.ts";
 
 /** Does not compile while a field that plans can set is missing. */
 const SAMPLE: Required<PlanLimit> = { max: 5n, burst: 9n, enforce: false, maxOverage: 2n };

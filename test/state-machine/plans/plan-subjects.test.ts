@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
-import { WireWriter } from "../../../src/state-machine/encoding/wire-writer.ts";
 import { listPlanSubjects, type PlanListing, type SubjectKeys } from "../../../src/state-machine/index.ts";
-import { ASSIGNMENT_ROW } from "../../../src/state-machine/plans/codec.ts";
-import type { Assignment } from "../../../src/state-machine/plans/types.ts";
+import { WireWriter } from "../../../src/state-machine/storage/encoding/wire-writer.ts";
+import { ASSIGNMENT_ROW } from "../../../src/state-machine/storage/rules/plan-codec.ts";
+import type { Assignment } from "../../../src/state-machine/storage/rules/plan-types.ts";
 
 const PRO = { plan: "pro" };
 const range = (start: string, plans = ["pro"]) => ({ table: "plans", prefix: ":", start, plans }) as const;

@@ -1,8 +1,8 @@
 /** The cases of plans, grants, slots and labels that the random histories of limiter-model.slow.test.ts seldom or never reach. */
 
 import { describe, expect, it, vi } from "vitest";
-import { putNotice } from "../../../src/state-machine/credits/notices.ts";
-import { readNotices } from "../../../src/state-machine/credits/queries.ts";
+import { putNotice } from "../../../src/state-machine/features/books/notices.ts";
+import { readNotices } from "../../../src/state-machine/features/credits/queries.ts";
 import {
   availableAmount,
   LIVE_GRANTS_MAX,

@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { INT64_MAX } from "../../../src/base/index.ts";
-import { encodingProblem } from "../../../src/state-machine/encoding/codec.ts";
+import { encodingProblem } from "../../../src/state-machine/entries/operations/codec.ts";
 import {
   applyPayload,
   type Change,

@@ -8,7 +8,7 @@ import {
   keyProblem,
   utf8Bytes,
 } from "../../../src/state-machine/index.ts";
-import { hasLoneSurrogate } from "../../../src/state-machine/proposal/validate.ts";
+import { hasLoneSurrogate } from "../../../src/state-machine/validate.ts";
 import { anyText } from "../../support/any-text.ts";
 import { cases } from "../../support/cases.ts";
 

@@ -1,5 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
+import { fingerprintOf } from "../../../src/state-machine/entries/operations/all.ts";
 import {
   type Command,
   INCREMENT_TENANT,
@@ -8,7 +9,6 @@ import {
   type Operation,
   withTenant,
 } from "../../../src/state-machine/index.ts";
-import { fingerprintOf } from "../../../src/state-machine/operations/all.ts";
 import { add, asRetry, batch, command, keyed, OPEN, SMALL, set, WIDE } from "../generators/commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 import { applyBoth } from "../model/apply-both.ts";

@@ -1,8 +1,8 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { INT64_MAX } from "../../../src/base/index.ts";
+import { effectiveWindow } from "../../../src/state-machine/entries/retries/idempotency.ts";
 import { applyPayload, type Limits, type Outcome } from "../../../src/state-machine/index.ts";
-import { effectiveWindow } from "../../../src/state-machine/retries/idempotency.ts";
 import { cases } from "../../support/cases.ts";
 import {
   add,

@@ -10,7 +10,7 @@ import {
   outcomeOf,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { sessionBytes } from "../../../src/state-machine/retries/session-responses.ts";
+import { sessionBytes } from "../../../src/state-machine/storage/working-set/session-responses.ts";
 import { add, batch, item, OPEN, periodsAt, place, set, ticketAt } from "../generators/commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 

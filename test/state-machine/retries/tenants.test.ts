@@ -11,7 +11,7 @@ import {
   outcomeOf,
   withTenant,
 } from "../../../src/state-machine/index.ts";
-import { sessionRowHash } from "../../../src/state-machine/retries/session-rows.ts";
+import { sessionRowHash } from "../../../src/state-machine/storage/working-set/session-rows.ts";
 import { add, command, keyed, OPEN, place, seen, ticketAt, WIDE } from "../generators/commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 

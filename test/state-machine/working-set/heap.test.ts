@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { Heap, type HeapNode } from "../../../src/state-machine/working-set/heap.ts";
+import { Heap, type HeapNode } from "../../../src/state-machine/storage/tables/heap.ts";
 import { cases } from "../../support/cases.ts";
 
 interface Node extends HeapNode {

@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { KeyIndex } from "../../../src/state-machine/working-set/key-index.ts";
+import { KeyIndex } from "../../../src/state-machine/storage/tables/key-index.ts";
 import { cases } from "../../support/cases.ts";
 
 /** All values that have this hash, in ascending order. */

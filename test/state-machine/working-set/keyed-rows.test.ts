@@ -2,8 +2,8 @@ import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { hash52, Prng } from "../../../src/base/index.ts";
 import { EMPTY_TOTALS } from "../../../src/state-machine/index.ts";
-import { IdOrder } from "../../../src/state-machine/working-set/id-order.ts";
-import { keyedTable } from "../../../src/state-machine/working-set/keyed-rows.ts";
+import { IdOrder } from "../../../src/state-machine/storage/tables/id-order.ts";
+import { keyedTable } from "../../../src/state-machine/storage/tables/keyed-rows.ts";
 import { cases } from "../../support/cases.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 

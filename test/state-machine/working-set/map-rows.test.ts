@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
-import { type MapChanges, MapRows, mapTable } from "../../../src/state-machine/working-set/map-rows.ts";
-import type { StoredRows } from "../../../src/state-machine/working-set/table.ts";
+import { type MapChanges, MapRows, mapTable } from "../../../src/state-machine/storage/tables/map-rows.ts";
+import type { StoredRows } from "../../../src/state-machine/storage/tables/table.ts";
 
 interface Row {
   readonly key: number;

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
-import { KeyIndex } from "../../../src/state-machine/working-set/key-index.ts";
-import { PackedMap } from "../../../src/state-machine/working-set/packed-map.ts";
+import { KeyIndex } from "../../../src/state-machine/storage/tables/key-index.ts";
+import { PackedMap } from "../../../src/state-machine/storage/tables/packed-map.ts";
 
 /** Code units that share some of their bits, or resemble a part of another's encoding. */
 const UNITS = [

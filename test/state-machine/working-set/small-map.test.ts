@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { expect, it } from "vitest";
-import { SmallMap } from "../../../src/state-machine/working-set/small-map.ts";
+import { SmallMap } from "../../../src/state-machine/storage/tables/small-map.ts";
 import { ownSeed } from "../../support/cases.ts";
 
 const KEYS = ["", "a", "b"];

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
-import { TimedRows } from "../../../src/state-machine/working-set/timed-rows.ts";
+import { TimedRows } from "../../../src/state-machine/storage/tables/timed-rows.ts";
 import { cases } from "../../support/cases.ts";
 
 interface Row {

@@ -3,7 +3,6 @@
 import type { Database } from "better-sqlite3";
 import { defined } from "../../../src/base/index.ts";
 import { index } from "../../../src/raft/index.ts";
-import { ChangeHistory } from "../../../src/state-machine/counters/change-history.ts";
 import {
   applyPayload,
   type CounterRow,
@@ -13,7 +12,8 @@ import {
   type Totals,
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
-import { KeyIndex } from "../../../src/state-machine/working-set/key-index.ts";
+import { ChangeHistory } from "../../../src/state-machine/storage/counter-rows/change-history.ts";
+import { KeyIndex } from "../../../src/state-machine/storage/tables/key-index.ts";
 import { Flusher, type StateFlush } from "../../../src/store/state/flusher.ts";
 import {
   createState,

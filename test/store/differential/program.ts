@@ -1,9 +1,9 @@
 /** Loads the state machine of release 0.4.0 or later, with the driver from that release's own tests. */
 
-import { join } from "node:path";
-import type { readFewHolds } from "../../../src/state-machine/counters/queries.ts";
+import type { readFewHolds } from "../../../src/state-machine/features/counters/queries.ts";
 import type * as counter from "../../../src/state-machine/index.ts";
-import { stateMachineFolder } from "../../support/released.ts";
+import type { Release } from "../../support/released.ts";
+import { importRelease } from "../../support/released-paths.ts";
 import type { Current } from "./current.ts";
 
 export interface Program extends Pick<typeof counter, "readStatement"> {
@@ -12,14 +12,11 @@ export interface Program extends Pick<typeof counter, "readStatement"> {
   readonly Current: typeof Current;
 }
 
-/** @param folder - a checkout of the release that includes test/store. */
-export async function loadProgram(folder: string): Promise<Program> {
-  const files = [
-    ...(stateMachineFolder(folder) === "counter"
-      ? ["src/counter/index.ts", "src/store/state/holds.ts"]
-      : ["src/state-machine/index.ts", "src/state-machine/counters/queries.ts"]),
+export async function loadProgram(release: Release): Promise<Program> {
+  const loaded = await importRelease<Program & Partial<typeof counter>>(release, [
+    "src/state-machine/index.ts",
+    "src/state-machine/features/counters/queries.ts",
     "test/store/differential/current.ts",
-  ];
-  const loaded = Object.assign({}, ...(await Promise.all(files.map((file) => import(join(folder, file))))));
-  return { runLimiterQuery: loaded.runQuery, ...loaded };
+  ]);
+  return { ...loaded, runLimiterQuery: loaded.runQuery ?? loaded.runLimiterQuery };
 }

@@ -1,0 +1,160 @@
+/** The state as one check of a log entry reads and changes it. */
+
+import type { Behavior } from "../../behavior.ts";
+import type { Wire } from "../../storage/encoding/wire.ts";
+import { PERIODS, type PeriodRows, type PolicySubject } from "../../storage/period-rows/period-rows.ts";
+import type { Referral, StoredPeriod } from "../../storage/period-rows/types.ts";
+import { PLANS, type PlanRows } from "../../storage/rules/plan-rows.ts";
+import type { DirectWrite, WrittenCounter } from "../../storage/transaction/direct-writes.ts";
+import { NEVER } from "../../storage/transaction/expiry.ts";
+import type { OpenCounter } from "../../storage/transaction/open-counters.ts";
+import { changedTo, nextRevision } from "../../storage/transaction/results.ts";
+import type { CommandRefusal, Transaction } from "../../storage/transaction/transaction.ts";
+import type { Changed, SmallValue } from "../../types.ts";
+import { recordEvent } from "../events/events.ts";
+import type { Change, KnownId, LimitView, LimitWriter, NewEvent } from "../limiter/meters.ts";
+import type { LimitState } from "../limiter/types.ts";
+import type { Slot } from "../limiter/verdict.ts";
+import { liveState, putState } from "./limit-states.ts";
+import { putNotice } from "./notices.ts";
+import { putPeriod } from "./period-writes.ts";
+import type { Notice } from "./types.ts";
+
+export class EntryState implements LimitView, LimitWriter {
+  readonly behavior: Behavior;
+  readonly time: number;
+  readonly clockResets: number;
+  readonly periods: PeriodRows;
+  readonly #transaction: Transaction;
+  readonly #results: Changed[] = [];
+  /** The latest revision before the check's changes. */
+  #base = 0;
+  /** A check asks for its counter several times, and each lookup would hash the key. */
+  #latestKey: string | undefined;
+  #latest: OpenCounter | undefined;
+
+  constructor(transaction: Transaction) {
+    const { workingSet, totals, behavior } = transaction;
+    this.behavior = behavior;
+    this.time = totals.time;
+    this.clockResets = totals.clockResets ?? 0;
+    this.periods = workingSet.rows(PERIODS);
+    this.#transaction = transaction;
+  }
+
+  get plans(): PlanRows {
+    return this.#transaction.workingSet.rows(PLANS);
+  }
+
+  get revision(): number {
+    return this.#transaction.totals.revision;
+  }
+
+  /** Returns the counters that have changed. */
+  store(changed: readonly Change[]): readonly Changed[] {
+    this.#base = this.#transaction.totals.revision;
+    for (const meter of changed) meter.store(this);
+    return this.#results;
+  }
+
+  refuseWrite(counter: WrittenCounter, write: DirectWrite): CommandRefusal | undefined {
+    return this.#transaction.refuseWrite(counter, write);
+  }
+
+  isPeriod(key: string): boolean {
+    return this.#transaction.isPeriod(key);
+  }
+
+  counter(key: string): ReturnType<LimitView["counter"]> {
+    const counter = this.#open(key);
+    if (!counter.exists || counter.small !== undefined) return undefined;
+    return {
+      value: counter.value,
+      held: this.#transaction.writeSet.held(counter),
+      expiresAt: counter.expiry,
+    };
+  }
+
+  sumEvents(key: string): bigint {
+    return this.#transaction.writeSet.sum(this.#open(key), "events").amount;
+  }
+
+  small(key: string): SmallValue | undefined {
+    return this.#open(key).small;
+  }
+
+  id(key: string, id: string): KnownId {
+    return this.#transaction.writeSet.id(this.#open(key), id);
+  }
+
+  state(key: string, time: number = this.time): LimitState | undefined {
+    return liveState(this.#transaction.workingSet, key, time);
+  }
+
+  putCounter(key: string, value: bigint, expiresAt: number | undefined): void {
+    const { writeSet } = this.#transaction;
+    const counter = this.#open(key);
+    writeSet.write(counter, value, nextRevision(this.#transaction, counter, this.#base));
+    if (counter.expiry !== expiresAt) writeSet.setExpiry(counter, expiresAt);
+    this.#results.push(changedTo(this.#transaction, counter));
+  }
+
+  putEvent(key: string, { id, at, label, requested, heldUntil }: NewEvent, by: bigint): void {
+    const { writeSet } = this.#transaction;
+    const counter = this.#open(key);
+    if (!counter.exists) return;
+    // An expired hold that is not undone yet is replaced, and not settled.
+    if ((writeSet.id(counter, id).hold?.at ?? NEVER) <= this.time)
+      writeSet.putId(counter, id, { isPresent: false, hold: undefined });
+    if (heldUntil === undefined)
+      return recordEvent(this.#transaction, counter, id, { at, label, by, requested });
+    const hold = { key, at: heldUntil, hold: { id, by } };
+    writeSet.putId(counter, id, { isPresent: true, hold, event: { at, label } });
+  }
+
+  putHold(key: string, { id, until }: Slot, by: bigint): void {
+    const counter = this.#open(key);
+    const hold = until > this.time ? { key, at: until, hold: { id, by } } : undefined;
+    if (counter.exists)
+      this.#transaction.writeSet.putId(counter, id, { isPresent: hold !== undefined, hold });
+  }
+
+  putRow(set: string, id: string, fields: Wire): void {
+    this.periods.replace(this.#transaction.totals, set, id, fields);
+  }
+
+  putNotice(notice: Notice): void {
+    putNotice(this.#transaction, notice);
+  }
+
+  noteUsage(key: string, recorded: bigint, at: number | undefined): void {
+    const { writeSet } = this.#transaction;
+    const counter = this.#open(key);
+    const by = counter.value - writeSet.held(counter) - recorded;
+    if (by > 0n) writeSet.noteUsage(counter, by, at);
+  }
+
+  beginPeriod(key: string): void {
+    const counter = this.#open(key);
+    if (counter.exists) this.#transaction.beginPeriod(counter);
+  }
+
+  putState(row: LimitState): void {
+    putState(this.#transaction, row);
+  }
+
+  putPeriod(owner: PolicySubject, period: StoredPeriod): void {
+    putPeriod(this.#transaction, owner, period);
+  }
+
+  putReferral(owner: PolicySubject, referral: Referral): void {
+    this.periods.putReferral(this.#transaction.totals, owner, referral);
+  }
+
+  #open(key: string): OpenCounter {
+    if (this.#latest === undefined || key !== this.#latestKey)
+      this.#latest = this.#transaction.writeSet.at(key);
+    this.#latestKey = key;
+    return this.#latest;
+  }
+}

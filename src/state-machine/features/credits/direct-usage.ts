@@ -1,0 +1,61 @@
+/** Updates a period's ledger and claim when its counter changes without a check of its policy, as through /v1/counters. */
+
+import type { PeriodKey } from "../../storage/period-rows/period-rows.ts";
+import type { StoredPeriod } from "../../storage/period-rows/types.ts";
+import { closingTime } from "../../storage/rules/closing.ts";
+import { periodExpiry } from "../../storage/rules/past.ts";
+import { splitPeriodKey } from "../../storage/transaction/direct-writes.ts";
+import { estimateBounds } from "../../storage/transaction/estimated-periods.ts";
+import type { DirectUsage } from "../../storage/transaction/open-counters.ts";
+import type { Transaction } from "../../storage/transaction/transaction.ts";
+import { storeNewPeriod } from "../billing/new-periods.ts";
+import { updateClaims } from "../books/claims.ts";
+import { EntryState } from "../books/entry-state.ts";
+import { openBalance } from "../books/stored-balances.ts";
+import { estimatePeriod } from "../books/subject-periods.ts";
+
+export function payDirectUsage(transaction: Transaction): void {
+  for (const key of transaction.writeSet.newPeriods.splice(0)) storeNewPeriod(transaction, key);
+  const changes = transaction.writeSet.directUsage.splice(0);
+  if (transaction.behavior.paysHoldChanges) for (const change of changes) pay(transaction, change);
+}
+
+function pay(transaction: Transaction, usage: DirectUsage): void {
+  const { workingSet } = transaction;
+  const { key, recorded, by, at, reserved } = usage;
+  const owner = splitPeriodKey(workingSet, key);
+  if (owner === undefined) return;
+  const { policy, name } = owner;
+  const state = new EntryState(transaction);
+  const stored = state.periods.exactPeriod(owner, name);
+  const found = stored ? { period: stored, earliestEnd: stored.until } : estimate(transaction, owner, usage);
+  if (found === undefined) return;
+  const { period, earliestEnd } = found;
+  const isReservation = stored !== undefined && reserved !== undefined;
+  // An increment can create the counter of an expired period again, but its earlier usage is gone.
+  const expiresAt = state.counter(key)?.expiresAt ?? periodExpiry(policy, period.nominalUntil) ?? Infinity;
+  if (!isReservation && expiresAt <= state.time) return;
+  const balance = openBalance(workingSet, state, owner, period, recorded);
+  // The key puts an increment into this period, whatever its timestamp. A reservation can date from after a late end.
+  const usedAt = isReservation && at !== undefined ? at : Math.min(at ?? state.time, earliestEnd - 1);
+  balance.record(by, usedAt, usedAt, reserved);
+  // A claim needs a stored period.
+  if (policy.hasGrants && stored !== undefined) updateClaims(state, owner, name, balance);
+  balance.store(state, period);
+}
+
+function estimate(
+  transaction: Transaction,
+  owner: PeriodKey,
+  { key, recorded, by }: DirectUsage,
+): { readonly period: StoredPeriod; readonly earliestEnd: number } | undefined {
+  const state = new EntryState(transaction);
+  const { value = 0n, held = 0n } = state.counter(key) ?? {};
+  // Without a stored period, a later change of the same command may have set or deleted the counter.
+  if (!state.behavior.paysIncrements || (by > 0n && value - held < recorded + by)) return undefined;
+  const bounds = estimateBounds(transaction.workingSet, state, owner);
+  if (bounds === undefined || closingTime(owner.policy.closings, bounds.until) <= state.time)
+    return undefined;
+  const period = estimatePeriod(state, owner, bounds);
+  return period === undefined || period.isStray ? undefined : { period, earliestEnd: bounds.earliestEnd };
+}

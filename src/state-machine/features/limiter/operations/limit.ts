@@ -1,0 +1,385 @@
+/**
+ * Checks limits, and counts their costs if all allow the call.
+ *
+ *     [18, [limit ...], resets?, [event ...]?, hold?, isUsage?]
+ *     [32, [limit ...], resets?, [event ...]?, hold?, isUsage?, [[proposal?, ifClosed?, running?, address?, label?] ...], isRelease?]   see billing/proposal-codec.ts
+ *               A proposal of `true` repeats that of the previous limit.
+ *               Both tags can have a ninth and a tenth field, [lacksAmount ...] and [reserved ...].
+ *     limit     [cost, at?, periods?, policy, subject] or [cost, at?, periods?, key, per?, ...rule]
+ *     periods   [serial, from, until, [name, from, until, calendar, mayCollide] ...]   the candidates, then the others
+ */
+
+import { BODY_BYTES_MAX, greater, LIMITS_MAX, USAGE_MAX } from "../../../../base/index.ts";
+import {
+  badKey,
+  decodeExpiry,
+  decodeMs,
+  encodeExpiry,
+  ITEM_BYTES,
+} from "../../../storage/encoding/fields.ts";
+import * as wire from "../../../storage/encoding/wire.ts";
+import { decodeOptional, MalformedBytes, type Wire } from "../../../storage/encoding/wire.ts";
+import {
+  appendParts,
+  decodeBoolean,
+  decodeLabel,
+  decodePolicyName,
+  decodeRule,
+  decodeSubject,
+  encodeRule,
+} from "../../../storage/rules/codec.ts";
+import { RULES } from "../../../storage/rules/rule-rows.ts";
+import { CALENDARS_MAX, ruleProblem } from "../../../storage/rules/rules.ts";
+import {
+  type Access,
+  type Definition,
+  firstProblem,
+  NO_KEYS,
+  sumBytes,
+  tupleCodec,
+} from "../../../storage/transaction/definition.ts";
+import { refused, type Transaction } from "../../../storage/transaction/transaction.ts";
+import type { Changed, Outcome } from "../../../types.ts";
+import { utf8Bytes } from "../../../validate.ts";
+import { EntryState } from "../../books/entry-state.ts";
+import { catchUpSubject } from "../../plans/assignments.ts";
+import { counterKeys, type FoundRule, findUsageRules, openCharge } from "../charges.ts";
+import { decide } from "../check.ts";
+import { recordResets } from "../resets.ts";
+import { type CandidatePeriod, type Check, type Limit, limitKey, type ResolvedPeriods } from "../types.ts";
+import {
+  appendFieldParts,
+  decodeColumns,
+  decodeExtension,
+  encodeColumns,
+  encodeExtension,
+  fieldBytes,
+  fieldProblem,
+  findFieldVersion,
+  hasExtension,
+} from "./limit-fields.ts";
+
+/** A call that a limit refuses is done, and counts nothing. Its outcome is not remembered, so a retry is checked again. */
+export interface CheckLimits extends Check {
+  readonly kind: "limit";
+}
+
+const TAG = 18;
+const PROPOSING_TAG = 32;
+/** An upper bound for the encoded size of a rule. */
+const RULE_BYTES = 160;
+/** Where the rule begins in the encoding of a limit. */
+const RULE_POSITION = 5;
+
+export const LIMIT: Definition<CheckLimits> = {
+  tags: [TAG, PROPOSING_TAG],
+  version: ({ limits }) => findFieldVersion(limits),
+  bytes: ({ limits }) => sumBytes(limits, limitBytes),
+  sizeProblem: ({ limits, isUsage }) =>
+    isUsage === true && sumBytes(limits, limitBytes) > 2 * BODY_BYTES_MAX
+      ? "these events are too long for one request; send fewer at a time"
+      : undefined,
+  textProblem: ({ limits }) =>
+    firstProblem(
+      limits,
+      (limit) =>
+        badKey({ key: limitKey(limit) }) ??
+        firstProblem(counterKeys(limit), (key) => badKey({ key })) ??
+        fieldProblem(limit),
+    ),
+  ...tupleCodec(encodeCheck, decodeCheck),
+  fingerprint(check) {
+    const parts = [check.resets === true ? "reset limits" : "limits"];
+    for (const limit of check.limits) appendParts(parts, encodeLimit(asRequested(limit)));
+    for (const field of encodeEvents(check)) appendParts(parts, field);
+    appendFieldParts(parts, check.limits);
+    if (check.change !== undefined) parts.push(check.change);
+    return parts;
+  },
+  ...NO_KEYS,
+  keysRead: ({ limits }) => limits.flatMap(counterKeys),
+  writesKeysRead: true,
+  addsRows: ({ limits, change }) =>
+    change === undefined && limits.some(({ cost, event }) => cost > 0n || event !== undefined),
+  needs: (check) => check.limits.map((limit) => neededAccess(limit, check)),
+  apply: applyLimits,
+};
+
+/** Undoes what the front end has resolved, which may differ in a retry. */
+function asRequested(limit: Limit): Limit {
+  const subject = "address" in limit ? limit.address : undefined;
+  if (subject === undefined && limit.periods === undefined) return limit;
+  return subject === undefined ? { ...limit, periods: undefined } : { ...limit, periods: undefined, subject };
+}
+
+/** The outcome of a limit names its counter twice. */
+function limitBytes(limit: Limit): number {
+  return ITEM_BYTES + RULE_BYTES + 2 * utf8Bytes(limitKey(limit)) + fieldBytes(limit);
+}
+
+function neededAccess(limit: Limit, { resets, isUsage, change }: Check): Access<never> {
+  if (!("policy" in limit)) return { permission: "count", start: limit.key };
+  const start = `${limitKey(limit)}:`;
+  if (resets === true) return { permission: "customers", start };
+  if (isUsage === true) return { permission: "count", start };
+  if (change !== undefined) return { permission: "limit", start };
+  return { permission: limit.cost < 0n || limit.at !== undefined ? "count" : "limit", start };
+}
+
+/** Whether the check has any field of cluster version 6. */
+export function isExtendedCheck({ limits, change, hold }: Check): boolean {
+  if (change !== undefined || (hold !== undefined && limits[0]?.event === undefined)) return true;
+  return limits.some(hasExtension);
+}
+
+function encodeCheck(check: Check): readonly Wire[] {
+  const { limits, resets, hold, isUsage, change } = check;
+  const isExtended = isExtendedCheck(check);
+  return [
+    isExtended ? PROPOSING_TAG : TAG,
+    limits.map(encodeLimit),
+    resets,
+    encodeIds(limits),
+    encodeExpiry(hold),
+    isUsage,
+    isExtended ? limits.map((limit, at) => encodeExtension(limit, limits[at - 1])) : undefined,
+    change && change === "release",
+    ...encodeColumns(limits),
+  ];
+}
+
+function encodeLimit(limit: Limit): Wire {
+  const { cost, at, periods } = limit;
+  const amount = wire.wireInt64(cost);
+  const resolved = periods && encodePeriods(periods);
+  if ("policy" in limit) return [amount, at, resolved, limit.policy, wire.wireString(limit.subject)];
+  return wire.wireTuple([
+    amount,
+    at,
+    resolved,
+    wire.wireString(limit.key),
+    limit.per,
+    ...encodeRule(limit.rule),
+  ]);
+}
+
+function encodePeriods({ serial, from, until, candidates, others = [] }: ResolvedPeriods): Wire {
+  const list = [...candidates, ...others].map((one) => [
+    one.name,
+    one.from,
+    one.until,
+    one.calendar,
+    one.mayCollide,
+  ]);
+  return [serial, from, until, ...list];
+}
+
+function encodeEvents({ limits, hold, isUsage }: Check): readonly Wire[] {
+  return wire.wireTuple([encodeIds(limits), encodeExpiry(hold), isUsage]);
+}
+
+function encodeIds(limits: readonly Limit[]): Wire {
+  if (limits.every(({ event }) => event === undefined)) return undefined;
+  return limits.map(({ event }) => (event === undefined ? null : wire.wireString(event)));
+}
+
+function decodeCheck([
+  tag,
+  list,
+  resets,
+  ids,
+  expiry,
+  isUsage,
+  extensions,
+  isRelease,
+  ...columns
+]: readonly unknown[]): CheckLimits {
+  const fields = wire.decodeArray(list);
+  const most = isUsage === true ? USAGE_MAX : LIMITS_MAX;
+  if (fields.length === 0 || fields.length > most)
+    throw new MalformedBytes(`a check has 1 to ${most} limits`);
+  let previous: Limit | undefined;
+  const limits = fields.map((value, at): wire.Draft<Limit> => {
+    const limit = decodeLimit(value);
+    if (tag !== TAG) decodeExtension(limit, wire.decodeArray(extensions)[at], previous);
+    previous = limit;
+    return limit;
+  });
+  if (resets === true) {
+    if (wire.isSet(ids) || limits.some((limit) => !("policy" in limit) || limit.cost !== 0n))
+      throw new MalformedBytes("a reset needs a policy, and has no cost");
+    return { kind: "limit", limits, resets };
+  }
+  const isChange = tag !== TAG && wire.isSet(isRelease);
+  if (wire.isSet(ids) || isUsage === true || isChange || (tag === TAG && wire.isSet(expiry))) {
+    const events = wire.decodeArray(ids);
+    limits.forEach((limit, at) => {
+      limit.event = wire.decodeString(events[at]);
+    });
+    decodeColumns(limits, columns, isUsage === true);
+  }
+  if (isChange && isRelease === true && wire.isSet(expiry)) throw new MalformedBytes("a release has no hold");
+  if (isChange)
+    return isRelease === true
+      ? { kind: "limit", limits, change: "release" }
+      : { kind: "limit", limits, change: "renew", hold: decodeExpiry(expiry) };
+  if (!wire.isSet(expiry))
+    return isUsage === true ? { kind: "limit", limits, isUsage } : { kind: "limit", limits };
+  if (isUsage === true || limits.some(({ cost }) => cost < 0n))
+    throw new MalformedBytes("usage and refunds cannot be held");
+  return { kind: "limit", limits, hold: decodeExpiry(expiry) };
+}
+
+function decodeLimit(value: unknown): Limit {
+  const fields = wire.decodeArray(value);
+  const [amount, time, resolved, name, second] = fields;
+  const cost = wire.decodeInt64(amount);
+  const at = decodeOptional(time, decodeMs);
+  const periods = decodeOptional(resolved, decodePeriods);
+  if (fields.length <= RULE_POSITION)
+    return { cost, at, periods, policy: decodePolicyName(name), subject: decodeSubject(second) };
+  const per = decodeOptional(second, decodeLabel);
+  const rule = decodeRule(fields.slice(RULE_POSITION));
+  const problem =
+    rule.algorithm === "concurrent"
+      ? "the algorithm concurrent needs a policy"
+      : ruleProblem(rule, per !== undefined);
+  if (problem !== undefined) throw new MalformedBytes(problem);
+  if ((per === undefined) !== (periods === undefined)) throw new MalformedBytes("a limit lacks its periods");
+  return { cost, at, periods, key: wire.decodeString(name), per, rule };
+}
+
+function decodePeriods(value: unknown): ResolvedPeriods {
+  const [serial, from, until, ...list] = wire.decodeArray(value);
+  if (list.length === 0 || list.length > 4 * CALENDARS_MAX)
+    throw new MalformedBytes("a limit has the wrong number of periods");
+  const periods = { serial: wire.decodeCount(serial), from: decodeMs(from), until: decodeMs(until) };
+  const all = list.map(decodeCandidate);
+  const latest = all[0]?.calendar ?? 0;
+  const candidates = all.filter((period) => period.until > periods.from && period.calendar <= latest);
+  const others = all.filter((period) => !candidates.includes(period));
+  if (
+    candidates.length === 0 ||
+    candidates.some((period) => period.from > periods.from || period.until < periods.until)
+  )
+    throw new MalformedBytes("a period of a limit does not cover its time");
+  if (others.length > 0) return { ...periods, candidates, others };
+  return { serial: periods.serial, from: periods.from, until: periods.until, candidates };
+}
+
+function decodeCandidate(value: unknown): CandidatePeriod {
+  const [name, from, until, calendar, mayCollide] = wire.decodeArray(value);
+  return {
+    name: decodeLabel(name),
+    from: decodeMs(from),
+    until: decodeMs(until),
+    calendar: wire.decodeCount(calendar),
+    mayCollide: decodeBoolean(mayCollide),
+  };
+}
+
+function applyLimits(transaction: Transaction, check: CheckLimits): Outcome {
+  for (const limit of check.limits)
+    if (limit.proposal !== undefined && "policy" in limit) catchUpSubject(transaction, limit);
+  if (check.resets === true)
+    return recordResets(transaction, check.limits, () => applyCheck(transaction, check));
+  if (check.isUsage !== true) return applyCheck(transaction, check);
+  const { time } = transaction.totals;
+  const { limits } = check;
+  // For a single event in its own period, `applyCheck` covers every test of `findUsageRules`, and a refusal stores nothing.
+  const isSingle =
+    limits.length === 1 &&
+    limits[0]?.proposal !== undefined &&
+    (limits[0].running ?? limits[0].reserved) === undefined;
+  const single = isSingle ? applyCheck(transaction, check) : undefined;
+  if (single?.kind === "done") return { kind: "done", results: [], parts: [single], time, replayed: false };
+  const found = findUsageRules(new EntryState(transaction), transaction.workingSet.rows(RULES), limits);
+  if ("refusal" in found) return refused(found.refusal, found.position);
+  const parts = single ? [single] : recordEach(transaction, limits, found);
+  return { kind: "done", results: [], parts, time, replayed: false };
+}
+
+/** The state of one event's settlement, after the earlier limits of its request. */
+interface Settlement {
+  /**
+   * `first`: a limit has newly recorded the event, or freed its slot. `repeat`: limits have been checked, and none has.
+   * `unknown`: no limit that could recognize a repeat has been checked.
+   */
+  state: "unknown" | "first" | "repeat";
+  /** The event's fixed windows that no longer have its hold. */
+  readonly endedWindows: Limit[];
+}
+
+/** Records the limits in order. A limit with `reserved` is an excess, which depends on the earlier limits of its event. */
+function recordEach(
+  transaction: Transaction,
+  limits: readonly Limit[],
+  rules: readonly FoundRule[],
+): Outcome[] {
+  if (limits.every(({ reserved }) => reserved === undefined))
+    return limits.map((limit, at) => applyCheck(transaction, { limits: [limit], isUsage: true }, rules[at]));
+  const settlements = new Map<string | undefined, Settlement>();
+  return limits.map((limit) => {
+    const settlement: Settlement = settlements.get(limit.event) ?? { state: "unknown", endedWindows: [] };
+    settlements.set(limit.event, settlement);
+    return limit.reserved === undefined
+      ? recordAndTrack(transaction, limit, settlement)
+      : recordExcess(transaction, limit, limit.reserved, settlement);
+  });
+}
+
+/** Records the event in one limit, and adds what the result shows to `settlement`. */
+function recordAndTrack(transaction: Transaction, limit: Limit, settlement: Settlement): Outcome {
+  const part = applyCheck(transaction, { limits: [limit], isUsage: true });
+  const verdict = part.kind === "done" ? part.verdicts?.[0] : undefined;
+  const isFirst = verdict?.event?.isDuplicate === false || verdict?.slot?.until === transaction.totals.time;
+  const isEndedWindow = verdict?.counter !== undefined && verdict.event === undefined;
+  if (isEndedWindow) settlement.endedWindows.push(limit);
+  else if (isFirst) settlement.state = "first";
+  else if (settlement.state === "unknown") settlement.state = "repeat";
+  return part;
+}
+
+/**
+ * Sliding windows and buckets store no IDs, so an excess counts only in the request that settles its event. A fixed window
+ * forgets an ID when the window or the hold ends. If nothing else can tell a repeat, the excess counts, because calls often
+ * outlast a window, and the running window remembers the ID.
+ */
+function recordExcess(
+  transaction: Transaction,
+  limit: Limit,
+  reserved: bigint,
+  settlement: Settlement,
+): Outcome {
+  const mustRemember = transaction.behavior.remembersExcess && settlement.state === "unknown";
+  const windows = mustRemember ? settlement.endedWindows.splice(0) : [];
+  const remembered = windows.flatMap((window) => rememberId(transaction, window));
+  const isDuplicate = settlement.state === "repeat";
+  const by = isDuplicate ? 0n : greater(0n, limit.cost - reserved);
+  const excess = { ...limit, cost: by, event: undefined, at: undefined };
+  const part = applyCheck(transaction, { limits: [excess], isUsage: true });
+  if (part.kind !== "done") return part;
+  const event = { isHeld: false, isDuplicate, by, at: undefined };
+  return {
+    ...part,
+    results: [...remembered, ...part.results],
+    verdicts: (part.verdicts ?? []).map((one) => ({ ...one, event })),
+  };
+}
+
+/** Records the event's ID in a fixed window, with the amount 0. Returns the counter if it has changed. */
+function rememberId(transaction: Transaction, window: Limit): readonly Changed[] {
+  const state = new EntryState(transaction);
+  const charge = openCharge(state, transaction.workingSet.rows(RULES), window);
+  if ("code" in charge || charge.event?.state !== "free") return [];
+  charge.meter.remember?.(charge.event, window.cost);
+  return state.store([charge.meter]);
+}
+
+function applyCheck(transaction: Transaction, operation: Check, found?: FoundRule): Outcome {
+  const state = new EntryState(transaction);
+  const decision = decide(state, transaction.workingSet.rows(RULES), operation, found);
+  if ("refusal" in decision) return refused(decision.refusal, decision.position);
+  const results = state.store(decision.changed);
+  return { kind: "done", results, verdicts: decision.verdicts, time: state.time, replayed: false };
+}

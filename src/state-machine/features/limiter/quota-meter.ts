@@ -1,0 +1,163 @@
+/** The counter of a policy's period, together with the subject's grants. */
+
+import { greater, lesser } from "../../../base/index.ts";
+import type { LimitHistory } from "../../storage/period-rows/limit-history.ts";
+import type { StoredPeriod } from "../../storage/period-rows/types.ts";
+import type { EventRecord } from "../../types.ts";
+import { Balance } from "../books/balance.ts";
+import { claimedCredit, updateClaims } from "../books/claims.ts";
+import { readSharing, shareRefund } from "../books/read-balance.ts";
+import { periodKey } from "../books/subject-periods.ts";
+import { CounterMeter, type LimitView, type LimitWriter, type NewEvent } from "./meters.ts";
+import type { PolicySettings, Rule } from "./types.ts";
+
+interface Quota {
+  readonly key: string;
+  readonly period: StoredPeriod;
+  readonly history: LimitHistory;
+  /** The timestamp of the call. */
+  readonly at: number;
+  /** The timestamp of the reservation that the call settles. */
+  readonly reservedAt: number | undefined;
+  /** The amount of that reservation. */
+  readonly reserved: bigint | undefined;
+}
+
+export class QuotaMeter extends CounterMeter {
+  readonly #view: LimitView;
+  readonly #quota: Quota;
+  readonly #balance: Balance;
+  /** A check needs a grant that has expired neither at the call's timestamp nor now. */
+  readonly #checkedAt: number;
+  readonly #hasGrants: boolean;
+  readonly #maxOverage: bigint;
+  /** A duplicate event reports the usage as of its first delivery. Grants have no history, so `remaining` needs the current holds. */
+  #heldBeforeRewind: bigint | undefined;
+  /** The amount of the call's reservation, until the call settles it. */
+  #reserved: bigint | undefined;
+
+  constructor(view: LimitView, quota: Quota, rule: Rule & Pick<PolicySettings, "maxOverage">) {
+    super(view, quota, rule, true);
+    this.#view = view;
+    this.#quota = quota;
+    this.#reserved = quota.reserved;
+    this.#checkedAt = Math.max(quota.at, view.time);
+    this.#hasGrants = quota.history.owner.policy.hasGrants === true;
+    this.#maxOverage = rule.maxOverage ?? 0n;
+    this.#balance = Balance.read(quota.history, quota.period, {
+      max: rule.max,
+      recorded: this.value - this.held,
+      offset: this.value - super.used,
+      sharing: readSharing(view, quota.history, quota.period),
+    });
+  }
+
+  override get used(): bigint {
+    return super.used + this.#balance.carried;
+  }
+
+  get account(): string | undefined {
+    return this.#hasGrants ? periodKey(this.#quota.history.owner, "") : undefined;
+  }
+
+  override get extra(): bigint {
+    const balance = this.#balance;
+    const at = this.#usedAt;
+    if (balance.isAfterEnd(at) && !this.#isBlocked) return this.#lateExtra(balance.roomAt(at));
+    return (this.#mayExceed ? this.#extra(balance.room, false) : 0n) - balance.heldElsewhere(at);
+  }
+
+  fitsLate(amount: bigint): boolean {
+    if (this.#isBlocked) return false;
+    const room = this.#balance.roomAt(this.#usedAt);
+    return room > this.#balance.room && amount <= this.capacity + this.#lateExtra(room) - this.used;
+  }
+
+  #lateExtra(room: bigint): bigint {
+    return this.#extra(room, true) - this.#balance.heldElsewhere(this.#usedAt);
+  }
+
+  protected override get usedElsewhere(): bigint {
+    return this.#balance.usedElsewhere;
+  }
+
+  /** After a reset, `usedElsewhere` lacks the other fragments' earlier usage, so any refund may be justified. */
+  protected override exceedsUsage(refund: bigint): boolean {
+    return !this.#balance.isResetFragment && super.exceedsUsage(refund);
+  }
+
+  get #usedAt(): number {
+    return this.#quota.reservedAt ?? this.#quota.at;
+  }
+
+  #extra(room: bigint, isLate: boolean): bigint {
+    const [balance, { history, period }] = [this.#balance, this.#quota];
+    let credit = balance.credit(this.#checkedAt);
+    const usesGrants = credit > 0n || balance.granted > 0n;
+    if (!usesGrants && this.#maxOverage === 0n && !isLate) return 0n;
+    const isAfterEnd = balance.isAfterEnd(this.#usedAt);
+    const paidFrom = isAfterEnd ? period.spillUntil && period.until : period.paidFrom;
+    for (const claim of usesGrants ? balance.account.claims : [])
+      if (claim.name !== period.name) credit -= claimedCredit(this.#view, history, claim, paidFrom);
+    const held = this.#heldBeforeRewind ?? this.held;
+    // A late webhook has ended this period before the call. Other holds use its room first, and only their rest takes from
+    // the next allowance.
+    const taken = isAfterEnd ? greater(this.#reserved ?? 0n, held - balance.room) : held;
+    const payable = room + greater(0n, credit);
+    // `credit` is negative if usage has spent credit that another period's holds had claimed. Those holds will settle as
+    // overage, so the shortfall counts against `maxOverage` here.
+    const overageLeft = greater(0n, this.#maxOverage + lesser(0n, credit)) - balance.debtAt(this.#usedAt);
+    return (
+      (payable > 0n ? payable + greater(0n, overageLeft) : overageLeft) - taken - (this.capacity - this.used)
+    );
+  }
+
+  /** An override of 0 blocks a subject, whatever it has paid. */
+  get #isBlocked(): boolean {
+    return this.#quota.history.override?.settings?.max === 0n;
+  }
+
+  get #mayExceed(): boolean {
+    return (this.#hasGrants || this.#maxOverage > 0n) && !this.#isBlocked;
+  }
+
+  override fitsAt(cost: bigint): number | undefined {
+    return super.fitsAt(
+      cost - (this.#mayExceed ? this.#balance.credit(this.#quota.period.until) + this.#maxOverage : 0n),
+    );
+  }
+
+  protected override add(cost: bigint): void {
+    const before = this.value;
+    super.add(cost);
+    this.#balance.record(this.value - before, this.#usedAt, this.#checkedAt);
+  }
+
+  protected override addEvent(event: NewEvent, isUsage: boolean): bigint {
+    const by = super.addEvent(event, isUsage);
+    const { at, reservedAt = isUsage ? at : this.#checkedAt } = this.#quota;
+    if (event.heldUntil === undefined) this.#balance.record(by, this.#usedAt, reservedAt, this.#reserved);
+    this.#reserved = undefined;
+    return by;
+  }
+
+  override rewind(record: EventRecord): void {
+    this.#heldBeforeRewind = this.held;
+    super.rewind(record);
+  }
+
+  override reset(): void {
+    super.reset();
+    this.#balance.reset();
+  }
+
+  override store(writer: LimitWriter): void {
+    super.store(writer);
+    const { history, period } = this.#quota;
+    if (this.#hasGrants) updateClaims(this.#view, history.owner, period.name, this.#balance);
+    this.#balance.store(writer, period);
+    const rest = this.#balance.refundRest;
+    if (rest !== undefined && (period.paidFrom ?? period.spillUntil) !== undefined)
+      shareRefund(this.#view, writer, history, period, rest);
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * Recognizes a sign-up that arrives again. A webhook's handler that sends `{plan, anchor: now}` has a later anchor in each delivery,
+ * and each would otherwise start a period with a whole allowance.
+ */
+
+import { DAY_MS } from "../../../base/index.ts";
+import type { Behavior } from "../../behavior.ts";
+import type { Assignment, AssignmentPatch, ScheduledChange } from "../../storage/rules/plan-types.ts";
+
+/**
+ * Payment providers retry a webhook for up to three days. The limit is exclusive, so that a trial of three days ends with a new period.
+ * It must be the same on all nodes.
+ */
+const REDELIVERY_MS = 3 * DAY_MS;
+
+const ANCHOR = /^(\d{4})-(\d\d)-(\d\d)(?:T(\d\d):(\d\d):(\d\d)(?:\.(\d{3}))?Z)?$/;
+const DAYS_BEFORE_MONTH = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
+
+/** The fields of `Assign` that decide whether it is a repeat. */
+interface SignUp {
+  readonly patch: AssignmentPatch;
+  readonly asOf?: number | undefined;
+  readonly impliedPeriod?: number | undefined;
+}
+
+/** Like `Date.parse`, which the state machine must not use. A date counts as midnight in UTC, as it does in `impliedPeriod`. */
+export function parseAnchorTime(anchor: string): number | undefined {
+  const fields = ANCHOR.exec(anchor)?.slice(1);
+  if (fields === undefined) return undefined;
+  const [year = 0, month = 0, day = 0, hour = 0, minute = 0, second = 0, ms = 0] = fields.map((text = "0") =>
+    Number(text),
+  );
+  const daysBefore = DAYS_BEFORE_MONTH[month - 1];
+  if (daysBefore === undefined) return undefined;
+  const leapDays = countLeapYears(month > 2 ? year : year - 1) - countLeapYears(1969);
+  const days = 365 * (year - 1970) + leapDays + daysBefore + day - 1;
+  return days * DAY_MS + ((hour * 60 + minute) * 60 + second) * 1_000 + ms;
+}
+
+function countLeapYears(lastYear: number): number {
+  return Math.floor(lastYear / 4) - Math.floor(lastYear / 100) + Math.floor(lastYear / 400);
+}
+
+function isRedelivered(stored: number, time: number): boolean {
+  return stored < time && time < stored + REDELIVERY_MS;
+}
+
+/** Without `keepsOnlyAnchor`, a trial that ends "14 days from now" keeps the end of its first delivery. */
+function repeatsNext(stored: ScheduledChange, next: ScheduledChange): boolean {
+  return next.plan === stored.plan && isRedelivered(stored.from, next.from);
+}
+
+/** A customer who pays during a trial of the same plan differs from a repeat only in `next`. A patch with a plan replaces that field. */
+function replacesNext({ next }: AssignmentPatch, { next: stored }: Assignment): boolean {
+  return stored !== undefined && (!next || next.plan !== stored.plan);
+}
+
+/**
+ * Returns the fields that replace those of a repeated sign-up, or undefined if the request is no repeat.
+ * @param isSuperseded - a request with a later `asOf` has arrived, so this one leaves the stored `next` alone.
+ */
+export function findRepeat(
+  { patch, asOf, impliedPeriod }: SignUp,
+  before: Assignment,
+  isSuperseded: boolean,
+  { keepsOnlyAnchor }: Behavior,
+): SignUp | undefined {
+  if (impliedPeriod === undefined || !patch.plan || patch.plan !== before.plan) return undefined;
+  // An anchor that had begun at `asOf` is the provider's own. Such requests must give the same result in any order, even if a
+  // customer cancels and returns on the next day.
+  if (asOf !== undefined && impliedPeriod <= asOf) return undefined;
+  const anchoredAt = parseAnchorTime(before.anchor ?? "");
+  if (anchoredAt === undefined || !isRedelivered(anchoredAt, impliedPeriod)) return undefined;
+  if (keepsOnlyAnchor && !isSuperseded && replacesNext(patch, before)) return undefined;
+  const keepsNext = !keepsOnlyAnchor && patch.next && before.next && repeatsNext(before.next, patch.next);
+  return {
+    patch: { ...patch, anchor: undefined, next: keepsNext ? before.next : patch.next },
+    // The plan applies only from its anchor, or it would cover the overage of the period before.
+    asOf: asOf === undefined ? undefined : Math.max(asOf, anchoredAt),
+  };
+}
