@@ -7,14 +7,11 @@ import { inspect } from "node:util";
 import { OpenAccount } from "../../../src/state-machine/features/books/account.ts";
 import type { Account, Draw, Grant, Ledger } from "../../../src/state-machine/features/books/types.ts";
 import type { WorkingSet } from "../../../src/state-machine/index.ts";
-import {
-  PERIODS,
-  PeriodRows,
-  type PolicySubject,
-} from "../../../src/state-machine/storage/period-rows/period-rows.ts";
+import { PERIODS, PeriodRows } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
 import { liveId, periodId } from "../../../src/state-machine/storage/period-rows/row-ids.ts";
 import { lineageSet, readPast } from "../../../src/state-machine/storage/rules/past.ts";
 import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
+import type { PolicySubject } from "../../../src/state-machine/storage/rules/types.ts";
 import { Violation } from "../../sim/violation.ts";
 
 type FullLedger = Ledger & { readonly draws: readonly Draw[] };

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
-import { parseAnchorTime } from "../../../src/state-machine/features/plans/repeated-sign-ups.ts";
+import { parseAnchorTime } from "../../../src/state-machine/storage/periods/anchor-time.ts";
 
 describe("parseAnchorTime", () => {
   it("agrees with Date.parse for random timestamps and dates from 1900 to 2500", () => {

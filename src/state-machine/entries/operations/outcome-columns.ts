@@ -23,7 +23,6 @@
  */
 
 import { assert } from "../../../base/index.ts";
-import type { Verdict } from "../../features/limiter/verdict.ts";
 import type { Draft } from "../../storage/encoding/wire.ts";
 import type {
   Changed,
@@ -33,6 +32,7 @@ import type {
   RefusalCode,
   RequiredRange,
   SmallValue,
+  Verdict,
 } from "../../types.ts";
 import type { Item } from "./commands.ts";
 

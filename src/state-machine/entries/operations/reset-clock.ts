@@ -4,7 +4,7 @@
  */
 
 import { hasExpiredStates } from "../../features/books/limit-states.ts";
-import { keepsPast } from "../../features/limiter/rule-changes.ts";
+import { keepsPast } from "../../features/books/max-changes.ts";
 import { afterClockReset, backdateClosings } from "../../storage/rules/past.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import { NOTHING_LEFT, ownerOf } from "../../storage/tables/id-sets.ts";

@@ -53,8 +53,6 @@ import { readStatement, type Statement, type StatementQuery } from "../../featur
 import {
   type LimiterAnswer,
   type LimiterQuery,
-  previewCheck,
-  previewChecks,
   previewRuleChange,
   readClaims,
   readOverrides,
@@ -69,12 +67,14 @@ import {
 } from "../../features/plans/queries.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { AsEntry } from "../../types.ts";
+import { type CheckAnswer, type CheckQuery, previewCheck, previewChecks } from "./checks.ts";
 
 export type StateQuery = AsEntry &
   (
     | CounterQuery
     | StatementQuery
     | LimiterQuery
+    | CheckQuery
     | PeriodQuery
     | PeriodCountersQuery
     | ClosedPeriodsQuery
@@ -88,6 +88,7 @@ export type StateAnswer =
   | CounterAnswer
   | Statement
   | LimiterAnswer
+  | CheckAnswer
   | PeriodAnswer
   | PeriodCounters
   | ClosedPeriods

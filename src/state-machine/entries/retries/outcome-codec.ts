@@ -21,11 +21,11 @@ import type { Change } from "../../features/counters/operations/changes.ts";
 import type { Read } from "../../features/counters/operations/list.ts";
 import { hasPer } from "../../features/counters/period-choice.ts";
 import { decodeEventResult, encodeEventResult } from "../../features/events/event-result.ts";
+import { decodeVerdict, writeVerdict } from "../../features/limiter/verdict-codec.ts";
 import { encodeAmount } from "../../storage/encoding/fields.ts";
 import * as wire from "../../storage/encoding/wire.ts";
 import { MalformedBytes } from "../../storage/encoding/wire.ts";
 import { WireWriter } from "../../storage/encoding/wire-writer.ts";
-import { decodeVerdict, writeVerdict } from "../../storage/rules/codec.ts";
 import type { Changed, Outcome, RefusalCode, SmallValue } from "../../types.ts";
 import { changesOf, fingerprintInput, type Operation } from "../operations/all.ts";
 

@@ -9,6 +9,7 @@ import * as wire from "../../storage/encoding/wire.ts";
 import { decodePolicyName } from "../../storage/rules/codec.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import { NO_POLICY } from "../../storage/rules/rules.ts";
+import type { Policy } from "../../storage/rules/types.ts";
 import {
   type Access,
   type Definition,
@@ -20,7 +21,6 @@ import { refused, type Transaction } from "../../storage/transaction/transaction
 import type { Outcome } from "../../types.ts";
 import { EntryState } from "../books/entry-state.ts";
 import { recordChange } from "../changes/records.ts";
-import type { Policy } from "../limiter/types.ts";
 import { changeExpiry } from "./expiry-changes.ts";
 import {
   decodeNamedPeriods,

@@ -6,9 +6,9 @@
 import { PERIODS } from "../../storage/period-rows/period-rows.ts";
 import type { PeriodBounds } from "../../storage/period-rows/types.ts";
 import { closingTime } from "../../storage/rules/closing.ts";
+import type { Policy } from "../../storage/rules/types.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { AsEntry, CounterRow } from "../../types.ts";
-import type { Policy } from "../limiter/types.ts";
 import { listPeriodCounters, type PeriodCounters, type PeriodCountersQuery } from "./period-counters.ts";
 import { createAmountReader, findLatest, type PeriodAmounts } from "./queries.ts";
 

@@ -6,12 +6,13 @@
 import { compareKeys } from "../../keys.ts";
 import { PERIODS } from "../../storage/period-rows/period-rows.ts";
 import { lineageSet, mayHaveExpired, readPast } from "../../storage/rules/past.ts";
+import type { Policy } from "../../storage/rules/types.ts";
+import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
 import { LIMIT_STATES } from "../../storage/working-set/limit-state-rows.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import { hasExpiredStates } from "../books/limit-states.ts";
 import { PERIOD_TIMER } from "../books/period-writes.ts";
 import { periodKey } from "../books/subject-periods.ts";
-import type { LimitState, Policy } from "../limiter/types.ts";
 
 export interface TimerPosition extends Pick<LimitState, "at" | "key"> {
   /** The time of the search's first read. Later timers do not concern the report. */

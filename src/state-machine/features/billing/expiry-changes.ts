@@ -1,14 +1,14 @@
 /** Changes the expiries of stored periods. After a raise of `expires`, a *sweep* visits a policy's rows, and only lengthens. */
 
-import { PERIODS, type PolicySubject } from "../../storage/period-rows/period-rows.ts";
+import { PERIODS } from "../../storage/period-rows/period-rows.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import { lineageSet, periodExpiry } from "../../storage/rules/past.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
+import type { Policy, PolicySubject } from "../../storage/rules/types.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
 import { EXPIRY_SWEEP, scheduleCleanup } from "../books/limit-states.ts";
 import { expirePeriodNow, putPeriod } from "../books/period-writes.ts";
 import { periodKey } from "../books/subject-periods.ts";
-import type { Policy } from "../limiter/types.ts";
 
 /* These must be the same on all nodes. A visit costs as much as the removal of `VISIT_COST` rows of a set. */
 const [FIRST_ROWS, VISIT_COST] = [500, 8];

@@ -6,9 +6,9 @@
 
 import { badKey } from "../../storage/encoding/fields.ts";
 import * as wire from "../../storage/encoding/wire.ts";
-import type { PolicySubject } from "../../storage/period-rows/period-rows.ts";
 import type { InferredPeriod, StoredPeriod } from "../../storage/period-rows/types.ts";
 import { decodeSubject } from "../../storage/rules/codec.ts";
+import type { PolicySubject } from "../../storage/rules/types.ts";
 import { firstProblem, sumBytes } from "../../storage/transaction/definition.ts";
 import { utf8Bytes } from "../../validate.ts";
 import { type AdoptionView, adoptCounter } from "../books/subject-periods.ts";

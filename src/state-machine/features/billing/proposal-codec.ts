@@ -4,7 +4,7 @@
  */
 
 import { memoizeLatest } from "../../../base/index.ts";
-import { decodeMs } from "../../storage/encoding/fields.ts";
+import { decodeMs, TIME } from "../../storage/encoding/fields.ts";
 import { COUNT, type Field, optional, TEXT, tuple } from "../../storage/encoding/tuple.ts";
 import {
   decodeArray,
@@ -23,8 +23,6 @@ const NEARBY_MAX = 1_024;
 const INFERRED_POSITION = 8;
 const NUMBER_BYTES = 9;
 const NAME_BYTES = 44;
-
-export const TIME: Field<number> = { ...COUNT, decode: decodeMs };
 
 export const RESOLVED_ANCHOR: Field<ResolvedAnchor> = tuple<ResolvedAnchor>({
   policy: { ...TEXT, decode: decodePolicyName },

@@ -9,11 +9,11 @@ import type { PeriodBounds } from "../../storage/period-rows/types.ts";
 import { lineageSet, periodExpiry, readPast } from "../../storage/rules/past.ts";
 import { PLANS } from "../../storage/rules/plan-rows.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
+import type { Policy } from "../../storage/rules/types.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { AsEntry } from "../../types.ts";
 import { liveState } from "../books/limit-states.ts";
 import { type BalanceView, readBalance } from "../books/read-balance.ts";
-import type { Policy } from "../limiter/types.ts";
 import { findAboveLimit } from "./above-limit.ts";
 import { type ExpiryResult, type ExpirySearch, findExpiredPeriod } from "./expired-periods.ts";
 

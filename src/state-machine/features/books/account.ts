@@ -2,7 +2,7 @@
 
 import { assert } from "../../../base/index.ts";
 import { type Draft, unpackArray, type Wire } from "../../storage/encoding/wire.ts";
-import type { PeriodRows, PolicySubject } from "../../storage/period-rows/period-rows.ts";
+import type { PeriodRows } from "../../storage/period-rows/period-rows.ts";
 import {
   accountId,
   drawId,
@@ -14,7 +14,7 @@ import {
   periodSet,
 } from "../../storage/period-rows/row-ids.ts";
 import { lineageSet } from "../../storage/rules/past.ts";
-import type { Policy } from "../limiter/types.ts";
+import type { Policy, PolicySubject } from "../../storage/rules/types.ts";
 import { ACCOUNT, DRAW, GRANT_ROW, LEDGER } from "./codec.ts";
 import {
   type Account,

@@ -15,7 +15,6 @@ import { greater, lesser } from "../../../base/index.ts";
 import type { Allowance, LimitHistory } from "../../storage/period-rows/limit-history.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import { changeTime } from "../../storage/rules/past.ts";
-import type { LimitWriter } from "../limiter/meters.ts";
 import { isLive, type OpenAccount } from "./account.ts";
 import {
   findHorizons,
@@ -37,6 +36,7 @@ import {
   sumOverages,
 } from "./overages.ts";
 import type { Grant, Ledger, Overage, RebilledUsage } from "./types.ts";
+import type { LimitWriter } from "./view.ts";
 
 /** Dated changes split the overage into at most this many spans. The number must be the same on all nodes. */
 const SPANS_MAX = 64;

@@ -2,13 +2,13 @@
 
 import { greater, lesser } from "../../../base/index.ts";
 import type { LimitHistory } from "../../storage/period-rows/limit-history.ts";
-import type { PolicySubject } from "../../storage/period-rows/period-rows.ts";
 import { closingTime } from "../../storage/rules/closing.ts";
-import type { LimitView } from "../limiter/meters.ts";
+import type { PolicySubject } from "../../storage/rules/types.ts";
 import type { Balance } from "./balance.ts";
 import { readBalance } from "./read-balance.ts";
 import { periodKey } from "./subject-periods.ts";
 import type { Claim } from "./types.ts";
+import type { LimitView } from "./view.ts";
 
 /** An account remembers the holds of this many periods. It must be the same on all nodes. */
 const CLAIMS_MAX = 64;

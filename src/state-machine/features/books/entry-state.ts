@@ -2,23 +2,23 @@
 
 import type { Behavior } from "../../behavior.ts";
 import type { Wire } from "../../storage/encoding/wire.ts";
-import { PERIODS, type PeriodRows, type PolicySubject } from "../../storage/period-rows/period-rows.ts";
+import { PERIODS, type PeriodRows } from "../../storage/period-rows/period-rows.ts";
 import type { Referral, StoredPeriod } from "../../storage/period-rows/types.ts";
 import { PLANS, type PlanRows } from "../../storage/rules/plan-rows.ts";
+import type { PolicySubject } from "../../storage/rules/types.ts";
 import type { DirectWrite, WrittenCounter } from "../../storage/transaction/direct-writes.ts";
 import { NEVER } from "../../storage/transaction/expiry.ts";
 import type { OpenCounter } from "../../storage/transaction/open-counters.ts";
 import { changedTo, nextRevision } from "../../storage/transaction/results.ts";
 import type { CommandRefusal, Transaction } from "../../storage/transaction/transaction.ts";
-import type { Changed, SmallValue } from "../../types.ts";
+import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
+import type { Changed, Slot, SmallValue } from "../../types.ts";
 import { recordEvent } from "../events/events.ts";
-import type { Change, KnownId, LimitView, LimitWriter, NewEvent } from "../limiter/meters.ts";
-import type { LimitState } from "../limiter/types.ts";
-import type { Slot } from "../limiter/verdict.ts";
 import { liveState, putState } from "./limit-states.ts";
 import { putNotice } from "./notices.ts";
 import { putPeriod } from "./period-writes.ts";
 import type { Notice } from "./types.ts";
+import type { Change, KnownId, LimitView, LimitWriter, NewEvent } from "./view.ts";
 
 export class EntryState implements LimitView, LimitWriter {
   readonly behavior: Behavior;

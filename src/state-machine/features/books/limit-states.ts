@@ -2,9 +2,9 @@
 
 import { digestAdd, digestRemove } from "../../../base/index.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
+import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
 import { LIMIT_STATES } from "../../storage/working-set/limit-state-rows.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
-import type { LimitState } from "../limiter/types.ts";
 
 /* These begin the key of a row that schedules the removal of a set. No key of a counter begins with a control character. */
 export const RULE_CLEANUP = "\u0001";

@@ -3,10 +3,10 @@
 import type { Draft } from "../../storage/encoding/wire.ts";
 import type { LimitHistory } from "../../storage/period-rows/limit-history.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
-import type { LimitWriter } from "../limiter/meters.ts";
 import { OpenAccount } from "./account.ts";
 import type { PaidPeriod } from "./allowances.ts";
 import type { Ledger, Notice } from "./types.ts";
+import type { LimitWriter } from "./view.ts";
 
 /**
  * The ledger is writable only through {@link edit} and {@link adjust}. Storing it sets `updatedAt` even if no amount differs, so the

@@ -4,16 +4,17 @@
  */
 
 import { defined } from "../../../base/index.ts";
-import { PERIODS, type PolicySubject } from "../../storage/period-rows/period-rows.ts";
+import { PERIODS } from "../../storage/period-rows/period-rows.ts";
 import { periodSet } from "../../storage/period-rows/row-ids.ts";
-import type { PolicyPast, ResolvedAnchor, StoredPeriod } from "../../storage/period-rows/types.ts";
+import type { ResolvedAnchor, StoredPeriod } from "../../storage/period-rows/types.ts";
 import { LONGEST_PERIOD_MS } from "../../storage/periods/periods.ts";
 import { closingTime } from "../../storage/rules/closing.ts";
 import { longestPeriodMs, readPast, withPast } from "../../storage/rules/past.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
+import type { Policy, PolicyPast, PolicySubject } from "../../storage/rules/types.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
+import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
-import type { LimitState, Policy } from "../limiter/types.ts";
 import { OpenAccount } from "./account.ts";
 import { PERIOD_CLEANUP, putState, scheduleCleanup } from "./limit-states.ts";
 import { periodKey } from "./subject-periods.ts";

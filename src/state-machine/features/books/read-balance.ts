@@ -3,12 +3,12 @@
 import type { LimitHistory } from "../../storage/period-rows/limit-history.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import { closingTime } from "../../storage/rules/closing.ts";
-import { type LimitView, type LimitWriter, readOffset } from "../limiter/meters.ts";
 import { OpenAccount } from "./account.ts";
 import type { PaidPeriod } from "./allowances.ts";
 import { Balance, type Fragments, type Sharing } from "./balance.ts";
 import { listNotified } from "./notifier.ts";
 import { periodKey } from "./subject-periods.ts";
+import { type LimitView, type LimitWriter, readOffset } from "./view.ts";
 
 export type BalanceView = Pick<LimitView, "behavior" | "time" | "periods" | "counter" | "state">;
 

@@ -1,10 +1,11 @@
 /** Opens the balances of a subject's periods outside a check. */
 
 import { LimitHistory } from "../../storage/period-rows/limit-history.ts";
-import { PERIODS, type PolicySubject } from "../../storage/period-rows/period-rows.ts";
+import { PERIODS } from "../../storage/period-rows/period-rows.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import { closingTime } from "../../storage/rules/closing.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
+import type { PolicySubject } from "../../storage/rules/types.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { Balance } from "./balance.ts";

@@ -4,7 +4,7 @@
  */
 
 import { defined } from "../../../base/index.ts";
-import type { PeriodKey, PolicySubject } from "../../storage/period-rows/period-rows.ts";
+import type { PeriodKey } from "../../storage/period-rows/period-rows.ts";
 import { tombstoneKey } from "../../storage/period-rows/row-ids.ts";
 import type {
   InferredPeriod,
@@ -15,7 +15,8 @@ import type {
 import { LONGEST_PERIOD_MS } from "../../storage/periods/periods.ts";
 import { closingTime } from "../../storage/rules/closing.ts";
 import { longestPeriodMs, mayHaveExpired, readPast } from "../../storage/rules/past.ts";
-import type { LimitView } from "../limiter/meters.ts";
+import type { PolicySubject } from "../../storage/rules/types.ts";
+import type { LimitView } from "./view.ts";
 
 export interface Located {
   readonly period: StoredPeriod;

@@ -17,10 +17,10 @@ import {
 } from "../../storage/rules/codec.ts";
 import { ASSIGNMENT_RESULT, decodePlanLimits, encodePlanLimits } from "../../storage/rules/plan-codec.ts";
 import type { Assignment, PlanLimits } from "../../storage/rules/plan-types.ts";
+import type { OverrideSettings, PolicySettings } from "../../storage/rules/types.ts";
 import type { Author } from "../../types.ts";
 import { GRANT_ROW } from "../books/codec.ts";
 import type { Grant } from "../books/types.ts";
-import type { OverrideSettings, PolicySettings } from "../limiter/types.ts";
 
 const FLAG = optional<true>({ encode: () => true, decode: () => true });
 

@@ -3,13 +3,13 @@
 import type { Behavior } from "../../behavior.ts";
 import { EXPIRY_MS_MAX } from "../../storage/encoding/fields.ts";
 import { LimitHistory } from "../../storage/period-rows/limit-history.ts";
-import type { PolicySubject } from "../../storage/period-rows/period-rows.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import { closingTime } from "../../storage/rules/closing.ts";
 import { isSubjectOutdated, isWideSubject } from "../../storage/rules/ip-subjects.ts";
 import { longestPeriodMs, withPast } from "../../storage/rules/past.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
-import { NO_POLICY, POLICY_CHANGED } from "../../storage/rules/rules.ts";
+import { NO_POLICY, nextStamp, POLICY_CHANGED } from "../../storage/rules/rules.ts";
+import type { NamedSubject, PolicySubject } from "../../storage/rules/types.ts";
 import type { CommandRefusal, Transaction } from "../../storage/transaction/transaction.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { Expiry } from "../../types.ts";
@@ -22,8 +22,6 @@ import { periodKey } from "../books/subject-periods.ts";
 import { type Grant, LIVE_GRANTS_MAX, type Rebilled } from "../books/types.ts";
 import { recordChange } from "../changes/records.ts";
 import { CLOCK_SKEW } from "../counters/period-choice.ts";
-import { nextStamp } from "../limiter/rule-changes.ts";
-import type { NamedSubject } from "../limiter/types.ts";
 import { catchUpSubject } from "../plans/assignments.ts";
 import { planRebilling, type Rebilling, rebill } from "./rebill.ts";
 

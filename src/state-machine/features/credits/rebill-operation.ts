@@ -10,6 +10,7 @@ import { LimitHistory } from "../../storage/period-rows/limit-history.ts";
 import { decodeBoolean, decodePolicyName, encodeAmount } from "../../storage/rules/codec.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import { NO_POLICY } from "../../storage/rules/rules.ts";
+import type { Policy } from "../../storage/rules/types.ts";
 import {
   type Definition,
   encodedOutcome,
@@ -32,7 +33,6 @@ import { SUM } from "../books/codec.ts";
 import { EntryState } from "../books/entry-state.ts";
 import { periodKey } from "../books/subject-periods.ts";
 import { recordChange } from "../changes/records.ts";
-import type { Policy } from "../limiter/types.ts";
 import { isRebilled, LEFT_OUT_REASONS, PeriodRebill, type RebillResult } from "./rebill-period.ts";
 
 /** The most periods in one operation. It must be the same on all nodes. */

@@ -14,7 +14,7 @@ import type { Balance } from "../books/balance.ts";
 import { type BalanceView, readBalance } from "../books/read-balance.ts";
 import { periodKey } from "../books/subject-periods.ts";
 import type { Grant } from "../books/types.ts";
-import { type LimitView, readOffset } from "../limiter/meters.ts";
+import { type LimitView, readOffset } from "../books/view.ts";
 
 /** An outcome stores the index of its reason, so a new reason goes at the end. */
 export const LEFT_OUT_REASONS = [

@@ -9,7 +9,7 @@ import type { EntryState } from "../books/entry-state.ts";
 import { type BalanceView, listEndedFragments, readBalance, storeFragments } from "../books/read-balance.ts";
 import { periodKey } from "../books/subject-periods.ts";
 import type { Grant, Ledger, Rebilled, RebilledUsage } from "../books/types.ts";
-import { readOffset } from "../limiter/meters.ts";
+import { readOffset } from "../books/view.ts";
 
 /** A void searches this many draws below a ledger's latest. The number must be the same on all nodes. */
 const SEARCHED_DRAWS_MAX = 100;

@@ -4,10 +4,10 @@ import { ASSIGNMENT_SET, grantId, subjectChanges } from "../../storage/period-ro
 import { withNetwork } from "../../storage/rules/ip-subjects.ts";
 import { lineageSet } from "../../storage/rules/past.ts";
 import type { SubjectKeys, SubjectRange } from "../../storage/rules/subject-search.ts";
+import type { Policy } from "../../storage/rules/types.ts";
 import { decodeNotice } from "../books/notices.ts";
 import { PERIOD_TIMER } from "../books/period-writes.ts";
 import { stateKey } from "../limiter/meters.ts";
-import type { Policy } from "../limiter/types.ts";
 import type { SubjectPart } from "./step.ts";
 
 export interface InventoryQuery {

@@ -4,7 +4,7 @@
  */
 
 import { defined } from "../../../base/index.ts";
-import { PERIODS, type PeriodRows, type PolicySubject } from "../../storage/period-rows/period-rows.ts";
+import { PERIODS, type PeriodRows } from "../../storage/period-rows/period-rows.ts";
 import { ASSIGNMENT_SET, periodId, subjectSeries, tombstoneKey } from "../../storage/period-rows/row-ids.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import { PERIOD_UNITS } from "../../storage/periods/periods.ts";
@@ -12,7 +12,8 @@ import { lineageSet, longestPeriodMs } from "../../storage/rules/past.ts";
 import { PLANS } from "../../storage/rules/plan-rows.ts";
 import { assignmentAt } from "../../storage/rules/plan-types.ts";
 import { RULES, type RuleRows } from "../../storage/rules/rule-rows.ts";
-import { calendarSerial } from "../../storage/rules/rules.ts";
+import { calendarSerial, nextStamp } from "../../storage/rules/rules.ts";
+import type { PolicySubject } from "../../storage/rules/types.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
 import { LIMIT_STATES } from "../../storage/working-set/limit-state-rows.ts";
 import { isLive, OpenAccount } from "../books/account.ts";
@@ -22,7 +23,6 @@ import { removePeriod } from "../books/period-writes.ts";
 import { periodKey } from "../books/subject-periods.ts";
 import { eraseChanges, recordChange } from "../changes/records.ts";
 import { hasAdoptionBegun } from "../limiter/adoption.ts";
-import { nextStamp } from "../limiter/rule-changes.ts";
 import { putAssignment, storeScheduledChange } from "../plans/assignments.ts";
 import { listPolicies } from "../plans/plan-changes.ts";
 

@@ -2,9 +2,8 @@
 
 import type { IdState, OpenCounter } from "../../storage/transaction/open-counters.ts";
 import type { CommandRefusal, CounterTransaction } from "../../storage/transaction/transaction.ts";
-import type { EventRecord, EventState } from "../../types.ts";
+import type { EventRecord, EventResult, EventState } from "../../types.ts";
 import { clampToInt64 } from "../../validate.ts";
-import type { EventResult } from "./event-result.ts";
 
 export function otherAmount(recorded: bigint): CommandRefusal {
   return { code: "EVENT_CONFLICT", detail: `The event was recorded with the amount ${recorded}.` };

@@ -9,7 +9,7 @@ import type { PeriodRows } from "../../storage/period-rows/period-rows.ts";
 import { DELETION_SERIES } from "../../storage/period-rows/row-ids.ts";
 import { Series } from "../../storage/period-rows/series.ts";
 import { afterAdoption, afterMissedReset, lineageSet } from "../../storage/rules/past.ts";
-import type { Policy, Stamp } from "./types.ts";
+import type { Policy, Stamp } from "../../storage/rules/types.ts";
 
 export function findDeletion(periods: PeriodRows, deleted: Policy): Stamp {
   const deletions = new Series(periods, lineageSet(deleted), DELETION_SERIES, deleted);

@@ -1,7 +1,8 @@
 /** `blockFor`: a limit that has refused a subject keeps refusing it for a time. */
 
 import type { FoundSubjects, SubjectKeys } from "../../storage/rules/subject-search.ts";
-import { type Change, type LimitView, type LimitWriter, stateKey } from "./meters.ts";
+import type { Change, LimitView, LimitWriter } from "../books/view.ts";
+import { stateKey } from "./meters.ts";
 
 const KIND = "block";
 

@@ -3,28 +3,29 @@
 import { defined } from "../../../base/index.ts";
 import { refuseType } from "../../storage/counter-rows/small-value.ts";
 import { LimitHistory } from "../../storage/period-rows/limit-history.ts";
-import type { PolicySubject } from "../../storage/period-rows/period-rows.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import { keyInPeriod } from "../../storage/periods/periods.ts";
 import { isSubjectOutdated } from "../../storage/rules/ip-subjects.ts";
 import { findOverrideAt } from "../../storage/rules/plan-calendars.ts";
 import type { RuleRows } from "../../storage/rules/rule-rows.ts";
 import { calendarSerial, NO_POLICY, POLICY_CHANGED } from "../../storage/rules/rules.ts";
+import type { PolicySettings, PolicySubject, Rule } from "../../storage/rules/types.ts";
 import { DECREMENTED_PERIOD } from "../../storage/transaction/direct-writes.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
 import { SubjectPeriods } from "../books/subject-periods.ts";
+import type { LimitView } from "../books/view.ts";
 import { refuseNameless } from "../events/event-rules.ts";
 import { Block } from "./block.ts";
 import { chooseCandidate, periodKeys } from "./legacy/period-target.ts";
 import { WeightedWindow } from "./legacy/weighted-window.ts";
 import { findEvent } from "./limit-events.ts";
 import type { OpenEvent } from "./meters.ts";
-import { Bucket, CounterMeter, type CounterTarget, type LimitView, type Meter } from "./meters.ts";
+import { Bucket, CounterMeter, type CounterTarget, type Meter } from "./meters.ts";
 import { PeriodCharge, type PeriodWrites } from "./period-charge.ts";
 import { QuotaMeter } from "./quota-meter.ts";
 import { SlidingWindow } from "./sliding-window.ts";
 import { SLOTS_SUFFIX, SlotMeter } from "./slots.ts";
-import { type Limit, limitKey, type PolicySettings, type Rule } from "./types.ts";
+import { type Limit, limitKey } from "./types.ts";
 
 /** The last segment of the counter of a policy's fixed window. */
 const WINDOW_SUFFIX = ":window";

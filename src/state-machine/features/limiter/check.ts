@@ -4,24 +4,17 @@ import type { Draft } from "../../storage/encoding/wire.ts";
 import type { RuleRows } from "../../storage/rules/rule-rows.ts";
 import { EXPIRY_PASSED } from "../../storage/transaction/results.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
+import type { EventResult, Verdict } from "../../types.ts";
 import { clampToInt64 } from "../../validate.ts";
+import type { Change, LimitView } from "../books/view.ts";
 import { CLOCK_SKEW } from "../counters/period-choice.ts";
-import type { EventResult } from "../events/event-result.ts";
 import { repeatedEvent, usedId } from "../events/events.ts";
 import { type Charge, type FoundRule, hasPeriods, openCharge } from "./charges.ts";
 import { classifyCall } from "./limit-events.ts";
-import {
-  type Call,
-  type Change,
-  type EventStep,
-  holdExpiry,
-  type LimitView,
-  type Meter,
-  NOT_HELD,
-} from "./meters.ts";
+import { type Call, type EventStep, holdExpiry, type Meter, NOT_HELD } from "./meters.ts";
 import { FOREVER, isForever } from "./slots.ts";
 import type { Check } from "./types.ts";
-import { availableAmount, type Verdict } from "./verdict.ts";
+import { availableAmount } from "./verdict.ts";
 
 const SHARED_COUNT: CommandRefusal = {
   code: "INVALID_BODY",

@@ -4,12 +4,12 @@ import { PERIODS } from "../../storage/period-rows/period-rows.ts";
 import { LONGEST_PERIOD_MS } from "../../storage/periods/periods.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
+import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
 import { LIMIT_STATES, OFFSET_SUFFIX } from "../../storage/working-set/limit-state-rows.ts";
 import { sweepExpiries } from "../billing/expiry-changes.ts";
 import { EXPIRY_SWEEP, PERIOD_CLEANUP, putState, RULE_CLEANUP, removeState } from "../books/limit-states.ts";
 import { expirePeriod, PERIOD_TIMER } from "../books/period-writes.ts";
 import { PLAN_TIMER, storeScheduledChange } from "../plans/assignments.ts";
-import type { LimitState } from "./types.ts";
 
 /** Removes at most `budget` expired rows and as many rows of sets. */
 export function removeExpiredStates(transaction: Transaction, budget: number): void {

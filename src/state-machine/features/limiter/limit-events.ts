@@ -1,8 +1,9 @@
 /** The events of a limit check: which counter has the ID, and whether the call is new, a settlement or a duplicate. */
 
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
+import type { LimitView } from "../books/view.ts";
 import { eventTime, otherAmount } from "../events/events.ts";
-import type { CounterTarget, EventStep, LimitView, OpenEvent } from "./meters.ts";
+import type { CounterTarget, EventStep, OpenEvent } from "./meters.ts";
 import type { Limit } from "./types.ts";
 
 /**

@@ -6,23 +6,23 @@
 import { divideUp, greater, lesser } from "../../../base/index.ts";
 import type { Behavior } from "../../behavior.ts";
 import { EXPIRY_MS_MAX } from "../../storage/encoding/fields.ts";
-import type { HistoryView } from "../../storage/period-rows/limit-history.ts";
-import type { PolicySubject } from "../../storage/period-rows/period-rows.ts";
-import type { Referral, StoredPeriod } from "../../storage/period-rows/types.ts";
-import type { DirectWrite, WrittenCounter } from "../../storage/transaction/direct-writes.ts";
-import type { IdState } from "../../storage/transaction/open-counters.ts";
+import type { Rule } from "../../storage/rules/types.ts";
 import { overflow } from "../../storage/transaction/results.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
+import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
 import { OFFSET_SUFFIX } from "../../storage/working-set/limit-state-rows.ts";
-import type { CounterRow, EventRecord, Expiry, Period, SmallValue } from "../../types.ts";
+import type { EventRecord, EventResult, Expiry, Period, Slot } from "../../types.ts";
 import { isInt64 } from "../../validate.ts";
-import type { Notice, RowWriter } from "../books/types.ts";
-import type { EventResult } from "../events/event-result.ts";
+import {
+  type Change,
+  type KnownId,
+  type LimitView,
+  type LimitWriter,
+  type NewEvent,
+  readOffset,
+} from "../books/view.ts";
 import { refuseEvent } from "../events/event-rules.ts";
-import type { Check, Limit, LimitState, Rule } from "./types.ts";
-import type { Slot } from "./verdict.ts";
-
-export type KnownId = Pick<IdState, "isPresent" | "hold" | "event">;
+import type { Check, Limit } from "./types.ts";
 
 /** The ID of a check in one counter. */
 export interface OpenEvent extends KnownId {
@@ -46,50 +46,6 @@ export interface Call {
   readonly event: OpenEvent | undefined;
   /** Whether a fixed window holds the call until the window ends, because the caller may settle only the quota or the slot. */
   readonly holdsForWindow: boolean;
-}
-
-/** An event to record, or to hold until `heldUntil`. It replaces the hold that its ID has. */
-export interface NewEvent extends Pick<KnownId, "hold"> {
-  readonly id: string;
-  readonly at: number;
-  readonly label: string | undefined;
-  readonly requested: bigint;
-  readonly heldUntil: number | undefined;
-}
-
-/** The state at one cluster time, without the rows that have expired by then. */
-export interface LimitView extends HistoryView {
-  /** The latest revision of any counter. */
-  readonly revision: number;
-  readonly clockResets: number;
-  counter(
-    key: string,
-  ): (Pick<CounterRow, "value" | "held"> & { readonly expiresAt?: number | undefined }) | undefined;
-  /** A key that holds a small value has no counter. */
-  small(key: string): SmallValue | undefined;
-  id(key: string, id: string): KnownId;
-  /** See `CounterTransaction`. */
-  refuseWrite(counter: WrittenCounter, write: DirectWrite): CommandRefusal | undefined;
-  isPeriod(key: string): boolean;
-  /** @param time - hides the row if it is due by this time instead. */
-  state(key: string, time?: number): LimitState | undefined;
-}
-
-export interface LimitWriter extends RowWriter {
-  putCounter(key: string, value: bigint, expiresAt: number | undefined): void;
-  /** Call this after `putCounter`. `by` is the amount added to the counter. */
-  putEvent(key: string, event: NewEvent, by: bigint): void;
-  /** Changes a hold, but not the counter's value. A hold that is already due is removed. */
-  putHold(key: string, hold: Slot, by: bigint): void;
-  putNotice(notice: Notice): void;
-  /** Has the ledger pay for what a rule in the request has added to a policy's period. @param recorded - the usage before. */
-  noteUsage(key: string, recorded: bigint, at: number | undefined): void;
-  /** See `CounterTransaction`. Does nothing if the counter does not exist. */
-  beginPeriod(key: string): void;
-  /** A row that is already due deletes the state. */
-  putState(row: LimitState): void;
-  putPeriod(owner: PolicySubject, period: StoredPeriod): void;
-  putReferral(owner: PolicySubject, referral: Referral): void;
 }
 
 export interface Meter {
@@ -130,8 +86,6 @@ export interface Meter {
   reset?(): void;
   store(writer: LimitWriter): void;
 }
-
-export type Change = Pick<Meter, "store">;
 
 export const NOT_HELD: CommandRefusal = {
   code: "HOLD_NOT_FOUND",
@@ -260,19 +214,6 @@ export interface CounterTarget {
   readonly period?: Period & { readonly from: number; readonly nominalUntil?: number };
   /** A row to store with the counter. */
   readonly claim?: LimitState;
-}
-
-/**
- * An offset counts even if its row is due, because the cleanup keeps it as long as the counter. The first call of a new window thus
- * finds the row and removes it, before a late cleanup can take it for that window's.
- */
-export function readOffset(
-  view: Pick<LimitView, "behavior" | "time" | "state">,
-  key: string,
-  hasPeriod: boolean,
-): bigint {
-  const countsIfDue = hasPeriod ? view.behavior.keepsPeriodOffsets : view.behavior.toleratesLateTimers;
-  return view.state(key + OFFSET_SUFFIX, countsIfDue ? 0 : view.time)?.used ?? 0n;
 }
 
 /** An ordinary counter. A reset leaves the value alone, and stores it as an offset in `used` of a row. */

@@ -3,15 +3,16 @@
  * covers the timestamp, or that period has a *referral* to it, a row that names the other period and lasts as long as its own.
  */
 
-import type { PolicySubject } from "../../storage/period-rows/period-rows.ts";
 import type { PeriodProposal, StoredPeriod } from "../../storage/period-rows/types.ts";
 import { closingTime, periodClosed } from "../../storage/rules/closing.ts";
 import { periodExpiry } from "../../storage/rules/past.ts";
+import type { PolicySubject } from "../../storage/rules/types.ts";
 import { eventTooLate } from "../../storage/transaction/results.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
 import { type Located, periodKey, SubjectPeriods } from "../books/subject-periods.ts";
+import type { LimitView, LimitWriter } from "../books/view.ts";
 import { findEvent } from "./limit-events.ts";
-import type { LimitView, LimitWriter, OpenEvent } from "./meters.ts";
+import type { OpenEvent } from "./meters.ts";
 import type { Limit } from "./types.ts";
 
 interface Choice {

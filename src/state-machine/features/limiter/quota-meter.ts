@@ -3,13 +3,14 @@
 import { greater, lesser } from "../../../base/index.ts";
 import type { LimitHistory } from "../../storage/period-rows/limit-history.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
+import type { PolicySettings, Rule } from "../../storage/rules/types.ts";
 import type { EventRecord } from "../../types.ts";
 import { Balance } from "../books/balance.ts";
 import { claimedCredit, updateClaims } from "../books/claims.ts";
 import { readSharing, shareRefund } from "../books/read-balance.ts";
 import { periodKey } from "../books/subject-periods.ts";
-import { CounterMeter, type LimitView, type LimitWriter, type NewEvent } from "./meters.ts";
-import type { PolicySettings, Rule } from "./types.ts";
+import type { LimitView, LimitWriter, NewEvent } from "../books/view.ts";
+import { CounterMeter } from "./meters.ts";
 
 interface Quota {
   readonly key: string;

@@ -3,13 +3,12 @@
 import { takesAnchor } from "../../storage/periods/periods.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
-import type { Outcome } from "../../types.ts";
+import type { Outcome, Verdict } from "../../types.ts";
 import { EntryState } from "../books/entry-state.ts";
 import type { ChangedValue } from "../changes/codec.ts";
 import { recordChange } from "../changes/records.ts";
 import { decide } from "./check.ts";
 import type { Limit } from "./types.ts";
-import type { Verdict } from "./verdict.ts";
 
 /** Calls `reset`, and records its effect on each weekly, monthly or yearly quota among `limits`. */
 export function recordResets(

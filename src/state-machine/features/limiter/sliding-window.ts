@@ -4,8 +4,9 @@
  */
 
 import { divideUp, greater, INT64_MAX, lesser } from "../../../base/index.ts";
-import { type LimitView, type LimitWriter, type Meter, RateMeter, stateKey } from "./meters.ts";
-import type { LimitState } from "./types.ts";
+import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
+import type { LimitView, LimitWriter } from "../books/view.ts";
+import { type Meter, RateMeter, stateKey } from "./meters.ts";
 
 /** The calls of one window. Its row has `first` in `since`, the amounts in `used` and `rest`, and expires a window after `last`. */
 interface Calls {

@@ -6,20 +6,10 @@
 import { EXPIRY_MS_MAX } from "../../storage/encoding/fields.ts";
 import { overflow } from "../../storage/transaction/results.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
-import type { Expiry } from "../../types.ts";
+import type { Expiry, Slot } from "../../types.ts";
 import { clampToInt64, isInt64 } from "../../validate.ts";
-import {
-  type Call,
-  type Change,
-  eventAmount,
-  holdExpiry,
-  type LimitView,
-  type LimitWriter,
-  type Meter,
-  NOT_HELD,
-  type OpenEvent,
-} from "./meters.ts";
-import type { Slot } from "./verdict.ts";
+import type { Change, LimitView, LimitWriter } from "../books/view.ts";
+import { type Call, eventAmount, holdExpiry, type Meter, NOT_HELD, type OpenEvent } from "./meters.ts";
 
 /** The last segment of the counter's key. */
 export const SLOTS_SUFFIX = ":slots";

@@ -16,16 +16,16 @@ import {
   type StoredAssignment,
 } from "../../storage/rules/plan-types.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
-import { POLICY_CHANGED } from "../../storage/rules/rules.ts";
+import { nextStamp, POLICY_CHANGED } from "../../storage/rules/rules.ts";
+import type { Stamp } from "../../storage/rules/types.ts";
 import type { CommandRefusal, Transaction } from "../../storage/transaction/transaction.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import { prepareCreditReturn } from "../books/late-raises.ts";
 import { putState } from "../books/limit-states.ts";
+import { keepsPast } from "../books/max-changes.ts";
 import { endPeriodAt, endRunningPeriod, fitPeriods, keepsRunningPeriod } from "../books/period-writes.ts";
 import { Backdating, EventReader, storeSubjectFragments } from "../books/stored-balances.ts";
 import { recordChange } from "../changes/records.ts";
-import { type Decided, keepsPast, nextStamp } from "../limiter/rule-changes.ts";
-import type { Stamp } from "../limiter/types.ts";
 import {
   type CalendarMove,
   decideCalendars,
@@ -36,6 +36,7 @@ import {
   summarizeCalendars,
   unscheduleCalendars,
 } from "./calendar-changes.ts";
+import type { Decided } from "./override-changes.ts";
 import { type Authorized, listPolicies, planConflict } from "./plan-changes.ts";
 import { PlanHistory } from "./plan-history.ts";
 import { findRepeat } from "./repeated-sign-ups.ts";

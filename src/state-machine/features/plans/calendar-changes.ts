@@ -14,11 +14,11 @@ import { PLANS } from "../../storage/rules/plan-rows.ts";
 import type { Assignment, AssignmentPatch } from "../../storage/rules/plan-types.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import { CALENDARS_MAX, calendarSerial } from "../../storage/rules/rules.ts";
+import type { Policy, Stamp } from "../../storage/rules/types.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import { endPeriodAt, resumePeriod } from "../books/period-writes.ts";
-import { type Decided, decideAssignedCalendar, type RuleResult } from "../limiter/rule-changes.ts";
-import type { Policy, Stamp } from "../limiter/types.ts";
+import { type Decided, decideAssignedCalendar, type RuleResult } from "./override-changes.ts";
 import { listPolicies } from "./plan-changes.ts";
 
 /** The policies of these plans that have weeks, months or years. */

@@ -19,7 +19,8 @@ import {
   encodePlanLimits,
 } from "../../storage/rules/plan-codec.ts";
 import { PLAN_LIMITS_MAX } from "../../storage/rules/plan-types.ts";
-import { POLICIES_MAX } from "../../storage/rules/rules.ts";
+import { nextStamp, POLICIES_MAX } from "../../storage/rules/rules.ts";
+import type { Stamp } from "../../storage/rules/types.ts";
 import {
   type Definition,
   encodedOutcome,
@@ -31,8 +32,6 @@ import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { Outcome } from "../../types.ts";
 import { utf8Bytes } from "../../validate.ts";
 import { RESOLVED_ANCHOR, RESOLVED_ANCHOR_BYTES } from "../billing/proposal-codec.ts";
-import { nextStamp } from "../limiter/rule-changes.ts";
-import type { Stamp } from "../limiter/types.ts";
 import { type Assign, type AssignmentResult, decideAssignment, storeScheduledChange } from "./assignments.ts";
 import { decidePlan, type PlanResult, type PutPlan } from "./plan-changes.ts";
 

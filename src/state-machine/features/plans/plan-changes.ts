@@ -7,11 +7,12 @@ import { PLANS } from "../../storage/rules/plan-rows.ts";
 import { PLANS_MAX, type PlanLimits } from "../../storage/rules/plan-types.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import { limitProblem, POLICY_CHANGED } from "../../storage/rules/rules.ts";
+import type { Stamp } from "../../storage/rules/types.ts";
 import type { CommandRefusal, Transaction } from "../../storage/transaction/transaction.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
+import { recordMax } from "../books/max-changes.ts";
 import { recordChange } from "../changes/records.ts";
-import { type Decided, recordMax } from "../limiter/rule-changes.ts";
-import type { Stamp } from "../limiter/types.ts";
+import type { Decided } from "./override-changes.ts";
 
 /** The part of a change of a plan or a subject that lets the state machine enforce the caller's permissions. */
 export interface Authorized {

@@ -6,10 +6,10 @@ import { Series } from "../../storage/period-rows/series.ts";
 import type { MaxChange } from "../../storage/period-rows/types.ts";
 import { PLANS, type PlanRows } from "../../storage/rules/plan-rows.ts";
 import { type Assignment, assignmentAt, type Plan } from "../../storage/rules/plan-types.ts";
+import type { Policy, Stamp } from "../../storage/rules/types.ts";
 import type { Digest } from "../../storage/tables/packed-rows.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import { CLOCK_ERROR_MS, findChangeStart } from "../books/period-writes.ts";
-import type { Policy, Stamp } from "../limiter/types.ts";
 
 /** A request enters the history only if fewer changes than this are later. It must be the same on all nodes. */
 const RECENT_MAX = 32;

@@ -3,7 +3,7 @@
  * table of counters, so revisions, expiry, deletion and WATCH treat all keys alike.
  */
 
-import type { RefusalCode, SmallValue, ValueType } from "../../types.ts";
+import type { Accepts, RefusalCode, SmallValue, ValueType } from "../../types.ts";
 import { isInt64 } from "../../validate.ts";
 
 /** The maximum size of a small value's content. */
@@ -143,12 +143,6 @@ const BY_DETAIL = new Map(Object.entries(SMALL_REFUSALS).map(([name, { detail }]
 export function parseSmallRefusal(detail: string): SmallRefusal | undefined {
   return BY_DETAIL.get(detail) as SmallRefusal | undefined;
 }
-
-/**
- * The keys that a change applies to. The option needs no cluster version and is not part of the fingerprint, because it
- * has no effect until a key holds a small value.
- */
-export type Accepts = "counters" | "strings" | "all";
 
 /** Refuses a change unless it accepts the key's value. Each choice includes the earlier ones. */
 export function refuseType(

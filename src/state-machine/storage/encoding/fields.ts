@@ -6,9 +6,9 @@
  *     accepts     an index into `ACCEPTS`
  */
 
-import type { ExpectedRevision, Expiry } from "../../types.ts";
+import type { Accepts, ExpectedRevision, Expiry } from "../../types.ts";
 import { idProblem, keyProblem, utf8Bytes } from "../../validate.ts";
-import type { Accepts } from "../counter-rows/small-value.ts";
+import { COUNT, type Field } from "./tuple.ts";
 import * as wire from "./wire.ts";
 import { MalformedBytes, type Wire } from "./wire.ts";
 
@@ -95,3 +95,5 @@ export function decodeAccepts(value: unknown): { readonly accepts: Accepts } | u
   const accepts = typeof value === "number" ? ACCEPTS[value] : undefined;
   return accepts && { accepts };
 }
+
+export const TIME: Field<number> = { ...COUNT, decode: decodeMs };

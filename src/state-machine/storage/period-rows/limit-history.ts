@@ -4,12 +4,12 @@
  */
 
 import type { Behavior } from "../../behavior.ts";
-import type { Override } from "../../features/limiter/types.ts";
 import { closingTime } from "../rules/closing.ts";
 import { lineageSet } from "../rules/past.ts";
 import type { PlanRows } from "../rules/plan-rows.ts";
 import type { ScheduledChange } from "../rules/plan-types.ts";
-import type { PeriodRows, PolicySubject } from "./period-rows.ts";
+import type { Override, PolicySubject } from "../rules/types.ts";
+import type { PeriodRows } from "./period-rows.ts";
 import { ASSIGNMENT_SET, DELETION_SERIES, POLICY_SERIES, planSeries, subjectSeries } from "./row-ids.ts";
 import { Series } from "./series.ts";
 import type { PeriodBounds } from "./types.ts";

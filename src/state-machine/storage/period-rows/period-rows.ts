@@ -1,8 +1,8 @@
 /** The table `periods`, with caches of the stored periods and of series. row-ids.ts lists its rows. Every lookup is by ID. */
 
-import type { Policy } from "../../features/limiter/types.ts";
 import * as wire from "../encoding/wire.ts";
 import { lineageSet, longestPeriodMs, readPast } from "../rules/past.ts";
+import type { Policy, PolicySubject } from "../rules/types.ts";
 import type { KeyedTable } from "../tables/keyed-rows.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "../tables/packed-rows.ts";
 import type { StoredRows, WorkingSetOptions } from "../tables/table.ts";
@@ -16,12 +16,6 @@ export const PERIODS: PackedTable<PeriodRows> = packedTable(
   (table, stored, options) => new PeriodRows(table, stored, options),
   5,
 );
-
-export interface PolicySubject {
-  readonly policy: Policy;
-  /** Escaped. */
-  readonly subject: string;
-}
 
 /** The parts of a counter's key `POLICY:SUBJECT:NAME`. */
 export interface PeriodKey extends PolicySubject {

@@ -20,8 +20,8 @@
  */
 
 import { hash52 } from "../../../base/index.ts";
-import type { Policy } from "../../features/limiter/types.ts";
 import { lineageSet } from "../rules/past.ts";
+import type { Policy } from "../rules/types.ts";
 
 export const ASSIGNMENT_SET = ":plans";
 export const NOTICE_SET = ":notices";

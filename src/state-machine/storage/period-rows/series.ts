@@ -1,8 +1,8 @@
 /** A *series* is a list of dated changes in the table `periods`, sorted by time. Changes at equal times are in order of arrival. */
 
-import type { Policy } from "../../features/limiter/types.ts";
 import * as wire from "../encoding/wire.ts";
 import { changeTime } from "../rules/past.ts";
+import type { Policy } from "../rules/types.ts";
 import type { Digest } from "../tables/packed-rows.ts";
 import type { PeriodRows } from "./period-rows.ts";
 import { changeId } from "./row-ids.ts";

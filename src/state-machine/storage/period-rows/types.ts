@@ -69,31 +69,6 @@ export interface PeriodProposal extends PeriodBounds {
   readonly inferred: readonly InferredPeriod[];
 }
 
-/** A clock reset or an adoption. */
-export interface Milestone {
-  /** A change of rules with a lower serial happened by `time`, even if a wrong clock has dated it later. */
-  readonly serial: number;
-  readonly time: number;
-}
-
-/** The summary of a policy's stored periods and earlier limits. */
-export interface PolicyPast {
-  /** The ID of the policy, or the lineage of the deleted policy that it has adopted. */
-  readonly lineage: number;
-  /** Counters without stored periods were written until this time; 0 if none were. */
-  readonly legacyUntil: number;
-  /** The latest end of a removed period. Every earlier instant without a stored period has expired. */
-  readonly removedUntil: number;
-  /** The lowest and highest `nominalUntil` of the expired counters; 0 if there are none. */
-  readonly firstExpired: number;
-  readonly lastExpired: number;
-  /** The `max` of the policy and of its overrides has not changed after this time. */
-  readonly maxChangedAt: number;
-  readonly resets: readonly Milestone[];
-  /** Each adoption has ended the overrides of the deleted policy. */
-  readonly adoptions: readonly Milestone[];
-}
-
 /** A change of `max`, or of a subject's plan. For a plan, `after` is its ID. */
 export interface MaxChange {
   readonly since: number;

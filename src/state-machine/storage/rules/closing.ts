@@ -1,8 +1,8 @@
 /** When the periods of a policy close. A closing time that has passed never changes, whatever happens to `lateEvents`. */
 
-import type { Closing, PolicySettings } from "../../features/limiter/types.ts";
 import type { Period, RefusalCode } from "../../types.ts";
 import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
+import type { Closing, PolicySettings } from "./types.ts";
 
 /** The state machine checks this limit, so it must be the same on all nodes. */
 const CLOSINGS_MAX = 256;

@@ -1,11 +1,10 @@
 /**
- * The encodings that the limiter's operations, rows and outcomes share. Absent fields are null.
+ * The encodings of rules, which operations and rows share. Absent fields are null.
  *
  *     rule      max, algorithm, windowMs?, burst?, keepMs?                   `algorithm` is an index into `ALGORITHMS`
  *     policy    [unit?, enforce, zone?, anchor?, ...rule, lateMs?, hasIpSubjects?, notifyAt?, maxOverage?, notifyBelow?, blockMs?]
  *     override  [max?, burst?, enforce?, zone?, anchor?, fullSubject?, maxOverage?]
  *     patch     [[name, value?] ...]                                         sorted by the names of the API
- *     verdict   [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?, held?, event?, extra?, [slot, until]?, blockedUntil?]
  */
 
 import {
@@ -15,21 +14,18 @@ import {
   KEY_BYTES_MAX,
   POLICY_FIELDS,
 } from "../../../base/index.ts";
-import { decodeEventResult, encodeEventResult } from "../../features/events/event-result.ts";
+import { utf8Bytes } from "../../validate.ts";
+import * as wire from "../encoding/wire.ts";
+import { decodeOptional, MalformedBytes, type Wire } from "../encoding/wire.ts";
+import { PERIOD_UNITS } from "../periods/periods.ts";
+import { POLICY_NAME, policyProblem, SUBJECT_BYTES_MAX } from "./rules.ts";
 import {
   ALGORITHMS,
   type OverrideSettings,
   type PolicySettings,
   type Rule,
   type RulePatch,
-} from "../../features/limiter/types.ts";
-import type { Verdict } from "../../features/limiter/verdict.ts";
-import { utf8Bytes } from "../../validate.ts";
-import * as wire from "../encoding/wire.ts";
-import { decodeOptional, MalformedBytes, type Wire } from "../encoding/wire.ts";
-import type { WireWriter } from "../encoding/wire-writer.ts";
-import { PERIOD_UNITS } from "../periods/periods.ts";
-import { POLICY_NAME, policyProblem, SUBJECT_BYTES_MAX } from "./rules.ts";
+} from "./types.ts";
 
 /** A time zone, an anchor, a value of `per`, or the name of a period. */
 const LABEL = /^[ -~]{1,96}$/;
@@ -217,60 +213,6 @@ export function decodePatch(list: unknown, scope: FieldScope): RulePatch {
       ];
     });
   return Object.fromEntries(entries);
-}
-
-export function writeVerdict(out: WireWriter, verdict: Verdict): void {
-  const { isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter } = verdict;
-  const { held, event, extra, slot } = verdict;
-  out.tuple([
-    isExceeded,
-    isEnforced,
-    wire.wireInt64(capacity),
-    wire.wireInt64(used),
-    windowMs,
-    resetAt,
-    retryAfterMs,
-    counter && wire.wireString(counter),
-    held && wire.wireInt64(held),
-    event && encodeEventResult(event),
-    extra && wire.wireInt64(extra),
-    slot && [wire.wireString(slot.id), slot.until],
-    verdict.blockedUntil,
-  ]);
-}
-
-export function decodeVerdict(value: unknown): Verdict {
-  const [
-    isExceeded,
-    isEnforced,
-    capacity,
-    used,
-    windowMs,
-    resetAt,
-    retryAfterMs,
-    counter,
-    held,
-    event,
-    extra,
-    slot,
-    blockedUntil,
-  ] = wire.decodeArray(value);
-  const [id, until] = decodeOptional(slot, wire.decodeArray) ?? [];
-  return {
-    isExceeded: decodeBoolean(isExceeded),
-    isEnforced: decodeBoolean(isEnforced),
-    capacity: wire.decodeInt64(capacity),
-    used: wire.decodeInt64(used),
-    windowMs: decodeOptional(windowMs, wire.decodeCount),
-    resetAt: decodeOptional(resetAt, wire.decodeCount),
-    retryAfterMs: decodeOptional(retryAfterMs, wire.decodeCount),
-    counter: decodeOptional(counter, wire.decodeString),
-    ...(wire.isSet(held) && { held: wire.decodeInt64(held) }),
-    ...(wire.isSet(event) && { event: decodeEventResult(event) }),
-    ...(wire.isSet(extra) && { extra: wire.decodeInt64(extra) }),
-    ...(wire.isSet(id) && { slot: { id: wire.decodeString(id), until: wire.decodeCount(until) } }),
-    ...(wire.isSet(blockedUntil) && { blockedUntil: wire.decodeCount(blockedUntil) }),
-  };
 }
 
 /** The values of an encoding as parts of a fingerprint. */

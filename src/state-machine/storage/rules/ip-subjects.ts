@@ -4,7 +4,7 @@
  */
 
 import { isWideNetwork, networkOf } from "../../../base/index.ts";
-import type { NamedSubject, PolicySettings } from "../../features/limiter/types.ts";
+import type { NamedSubject, PolicySettings } from "./types.ts";
 
 type Settings = Pick<PolicySettings, "subjects">;
 

@@ -1,8 +1,7 @@
 /** Reads and corrects the past of a policy. */
 
-import type { Policy } from "../../features/limiter/types.ts";
-import type { Milestone, PolicyPast } from "../period-rows/types.ts";
 import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
+import type { Milestone, Policy, PolicyPast } from "./types.ts";
 
 /** The state machine applies this limit, so it must be the same on all nodes. */
 const MILESTONES_MAX = 32;

@@ -1,12 +1,11 @@
 /** The calendars that a subject gets from its plan without a write to its own rows. */
 
 import type { Behavior } from "../../behavior.ts";
-import type { Calendar, Override, Policy, Stamp } from "../../features/limiter/types.ts";
-import type { PolicySubject } from "../period-rows/period-rows.ts";
 import { takesAnchor } from "../periods/periods.ts";
 import type { PlanRows } from "./plan-rows.ts";
 import type { RuleRows } from "./rule-rows.ts";
 import { calendarSerial, withCalendar } from "./rules.ts";
+import type { Calendar, Override, Policy, PolicySubject, Stamp } from "./types.ts";
 
 /** Whether the subject has an anchor or a zone, and the copy in its override for a policy is missing or different. */
 export function lacksCalendar(override: Override | undefined, { zone, anchor }: Calendar): boolean {

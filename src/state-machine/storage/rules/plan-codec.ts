@@ -3,8 +3,8 @@
  *     patch   [plan?, next?, zone?, anchor?]               false removes a field
  */
 
-import { TIME } from "../../features/billing/proposal-codec.ts";
 import { compareKeys } from "../../keys.ts";
+import { TIME } from "../encoding/fields.ts";
 import { COUNT, type Field, optional, TEXT, tuple } from "../encoding/tuple.ts";
 import { decodeArray, decodeOptional, MalformedBytes, type Wire, wireTuple } from "../encoding/wire.ts";
 import { decodeLabel, decodeOverrideSettings, decodePolicyName, encodeOverrideSettings } from "./codec.ts";

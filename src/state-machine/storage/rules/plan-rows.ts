@@ -4,7 +4,6 @@
  *     plan  [id, limits, subjects]
  */
 
-import type { Policy } from "../../features/limiter/types.ts";
 import { compareKeys } from "../../keys.ts";
 import * as wire from "../encoding/wire.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "../tables/packed-rows.ts";
@@ -17,6 +16,7 @@ import {
   type PlanLimit,
   type StoredAssignment,
 } from "./plan-types.ts";
+import type { Policy } from "./types.ts";
 
 export const PLANS: PackedTable<PlanRows> = packedTable(
   "plans",

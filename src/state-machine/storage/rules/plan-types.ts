@@ -1,7 +1,7 @@
 /** A plan names limits for several policies. An override beats the plan, which beats the policy. */
 
 import type { FieldName } from "../../../base/index.ts";
-import type { Calendar, OverrideSettings } from "../../features/limiter/types.ts";
+import type { Calendar, OverrideSettings } from "./types.ts";
 
 /* The state machine checks these limits, so they must be the same on all nodes. */
 export const PLANS_MAX = 1_000;

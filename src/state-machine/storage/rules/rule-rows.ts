@@ -6,18 +6,9 @@
  *     override  [[calendar ...], settings?, newPeriod?, policy?, assignedZone?, assignedAnchor?]   the ID of the policy, unless it is the lineage
  */
 
-import type {
-  CalendarChange,
-  Closing,
-  Override,
-  OverrideSettings,
-  Policy,
-  Stamp,
-} from "../../features/limiter/types.ts";
 import { compareKeys } from "../../keys.ts";
 import { COUNT, list, optional, TEXT, tuple } from "../encoding/tuple.ts";
 import * as wire from "../encoding/wire.ts";
-import type { Milestone, PolicyPast } from "../period-rows/types.ts";
 import { PERIOD_UNITS, type PeriodUnit } from "../periods/periods.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "../tables/packed-rows.ts";
 import {
@@ -29,6 +20,16 @@ import {
 } from "./codec.ts";
 import { lineageSet, readPast } from "./past.ts";
 import { POLICIES_MAX } from "./rules.ts";
+import type {
+  CalendarChange,
+  Closing,
+  Milestone,
+  Override,
+  OverrideSettings,
+  Policy,
+  PolicyPast,
+  Stamp,
+} from "./types.ts";
 
 export const RULES: PackedTable<RuleRows> = packedTable(
   "rules",

@@ -1,5 +1,10 @@
 /** Which rules, policies and changes to them are valid. */
 
+import { fieldNames, POLICY_FIELDS } from "../../../base/index.ts";
+import type { OpenTotals, RefusalCode } from "../../types.ts";
+import { takesAnchor } from "../periods/periods.ts";
+import { closingProblem } from "./closing.ts";
+import { isWideSubject } from "./ip-subjects.ts";
 import type {
   Calendar,
   CalendarChange,
@@ -8,11 +13,9 @@ import type {
   Policy,
   PolicySettings,
   Rule,
-} from "../../features/limiter/types.ts";
-import type { RefusalCode } from "../../types.ts";
-import { takesAnchor } from "../periods/periods.ts";
-import { closingProblem } from "./closing.ts";
-import { isWideSubject } from "./ip-subjects.ts";
+  RulePatch,
+  Stamp,
+} from "./types.ts";
 
 export const POLICY_NAME: RegExp = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 /** The longest escaped subject. It leaves room in a key for the longest policy name and period. */
@@ -171,4 +174,19 @@ export function calendarSerial(policy: Policy, override: Override | undefined): 
     override?.calendars.length || override?.scheduled ? 0 : (policy.erased ?? 0),
     policy.past?.resets.at(-1)?.serial ?? 0,
   );
+}
+
+export function nextStamp({ time, ruleChanges = 0 }: Pick<OpenTotals, "time" | "ruleChanges">): Stamp {
+  return { since: time, serial: ruleChanges + 1 };
+}
+
+export function applyPatch<Settings extends object>(settings: Settings, patch: RulePatch): Settings {
+  const changes = fieldNames("policy").flatMap((name) =>
+    patch[name] === undefined ? [] : [[POLICY_FIELDS[name].stored ?? name, patch[name] ?? undefined]],
+  );
+  return { ...settings, ...Object.fromEntries(changes) };
+}
+
+export function toCalendarChange(stamp: Stamp, { zone, anchor }: Calendar = {}): CalendarChange {
+  return { ...stamp, zone, anchor };
 }

@@ -1,10 +1,10 @@
 /** Finds subjects by a part of their name. No table lists the subjects, so a search reads the keys of each table that names them. */
 
-import type { Policy } from "../../features/limiter/types.ts";
 import { unpackArray } from "../encoding/wire.ts";
 import { lineageSet } from "./past.ts";
 import { ASSIGNMENT_ROW } from "./plan-codec.ts";
 import type { Plan } from "./plan-types.ts";
+import type { Policy } from "./types.ts";
 
 /** Keys that consist of `prefix`, a subject, and perhaps a suffix. With `set`, the IDs of that set. */
 export interface SubjectRange {

@@ -1,12 +1,13 @@
 /** Keeps operations on counters from changing the invoices of a live policy. */
 
 import type { Behavior } from "../../behavior.ts";
-import { PERIODS, type PeriodKey, type PolicySubject } from "../period-rows/period-rows.ts";
+import { PERIODS, type PeriodKey } from "../period-rows/period-rows.ts";
 import { isPeriodName, parseUtcPeriod } from "../periods/period-names.ts";
 import { closingTime } from "../rules/closing.ts";
 import { periodExpiry } from "../rules/past.ts";
 import type { RulesTime } from "../rules/plan-calendars.ts";
 import { RULES } from "../rules/rule-rows.ts";
+import type { PolicySubject } from "../rules/types.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import { estimateBounds } from "./estimated-periods.ts";
 import type { OpenCounter } from "./open-counters.ts";

@@ -4,9 +4,8 @@
  * any counter without a stored period. The first check near it stores those bounds, and keeps its ledger.
  */
 
-import type { Calendar, CalendarChange } from "../../features/limiter/types.ts";
-import { parseAnchorTime } from "../../features/plans/repeated-sign-ups.ts";
 import type { PeriodKey } from "../period-rows/period-rows.ts";
+import { parseAnchorTime } from "../periods/anchor-time.ts";
 import { findAnchorOffset, parseUtcPeriod } from "../periods/period-names.ts";
 import type { PeriodUnit } from "../periods/periods.ts";
 import { changeTime } from "../rules/past.ts";
@@ -14,6 +13,7 @@ import { findOverrideAt, type RulesTime } from "../rules/plan-calendars.ts";
 import { PLANS } from "../rules/plan-rows.ts";
 import { RULES } from "../rules/rule-rows.ts";
 import { mergeCalendars } from "../rules/rules.ts";
+import type { Calendar, CalendarChange } from "../rules/types.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 
 /* How far a time zone can be ahead of UTC, and behind it. These must be the same on all nodes. */

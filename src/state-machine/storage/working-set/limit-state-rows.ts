@@ -1,7 +1,6 @@
 /** The state of sliding windows and buckets, and the other rows of the limiter that expire. No row is a counter. */
 
 import { type Hash52, hash52 } from "../../../base/index.ts";
-import type { LimitState } from "../../features/limiter/types.ts";
 import { compareKeys } from "../../keys.ts";
 import { decodeInteger, type Range, type StoredRows, sortedPositions, type Table } from "../tables/table.ts";
 import { TimedRows } from "../tables/timed-rows.ts";
@@ -168,4 +167,15 @@ export class LimitStateRows {
     this.#policiesWithRows.clear();
     this.#rows.endFlush();
   }
+}
+
+/** A row with limiter state that is not a count. meters.ts defines the meaning of its numbers. */
+export interface LimitState {
+  readonly key: string;
+  readonly since: number;
+  readonly used: bigint;
+  readonly rest: bigint;
+  readonly rate?: bigint;
+  /** When the row expires, ms since 1970. */
+  readonly at: number;
 }

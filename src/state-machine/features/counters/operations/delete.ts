@@ -1,6 +1,6 @@
 /** Deletes a counter and its `once` IDs: `[2, key, ifRevision?, accepts?]`. Deleting an absent counter changes nothing. */
 
-import { type Accepts, refuseType } from "../../../storage/counter-rows/small-value.ts";
+import { refuseType } from "../../../storage/counter-rows/small-value.ts";
 import {
   decodeAccepts,
   decodeExpected,
@@ -12,7 +12,7 @@ import { type Draft, isSet } from "../../../storage/encoding/wire.ts";
 import type { ChangeDefinition } from "../../../storage/transaction/definition.ts";
 import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../../../storage/transaction/results.ts";
 import type { CommandRefusal, CounterTransaction } from "../../../storage/transaction/transaction.ts";
-import type { Changed, ExpectedRevision, PeriodChoice } from "../../../types.ts";
+import type { Accepts, Changed, ExpectedRevision, PeriodChoice } from "../../../types.ts";
 import { definePeriodChange, type Target } from "./period-change.ts";
 
 export interface Delete extends PeriodChoice {

@@ -1,6 +1,6 @@
 /** Sets or removes an expiry: `[9, key, expiry?, ifRevision?, ifExpiry?, accepts?]`. `ifExpiry` is an index into `EXPIRY_CONDITIONS`. */
 
-import { type Accepts, refuseType } from "../../../storage/counter-rows/small-value.ts";
+import { refuseType } from "../../../storage/counter-rows/small-value.ts";
 import {
   decodeAccepts,
   decodeExpected,
@@ -16,7 +16,7 @@ import type { ChangeDefinition } from "../../../storage/transaction/definition.t
 import { expiryTime, NEVER } from "../../../storage/transaction/expiry.ts";
 import { changedTo, isAt, mismatch, nextRevision, unchanged } from "../../../storage/transaction/results.ts";
 import type { CommandRefusal, CounterTransaction } from "../../../storage/transaction/transaction.ts";
-import type { Changed, ExpectedRevision, Expiry, PeriodChoice } from "../../../types.ts";
+import type { Accepts, Changed, ExpectedRevision, Expiry, PeriodChoice } from "../../../types.ts";
 import { definePeriodChange, type Target } from "./period-change.ts";
 
 /** Refused with COUNTER_NOT_FOUND if the counter does not exist. With `per`, a TTL starts at the end of the period. */

@@ -7,7 +7,7 @@
  */
 
 import { assert } from "../../../../base/index.ts";
-import { type Accepts, refuseType } from "../../../storage/counter-rows/small-value.ts";
+import { refuseType } from "../../../storage/counter-rows/small-value.ts";
 import {
   decodeAccepts,
   decodeExpected,
@@ -31,7 +31,7 @@ import {
   unchanged,
 } from "../../../storage/transaction/results.ts";
 import type { CommandRefusal, CounterTransaction } from "../../../storage/transaction/transaction.ts";
-import type { Changed, ExpectedRevision, Expiry, PeriodChoice } from "../../../types.ts";
+import type { Accepts, Changed, ExpectedRevision, Expiry, PeriodChoice } from "../../../types.ts";
 import { isInt64 } from "../../../validate.ts";
 import { definePeriodChange, type Target } from "./period-change.ts";
 

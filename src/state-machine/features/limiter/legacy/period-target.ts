@@ -15,19 +15,15 @@
 import { defined } from "../../../../base/index.ts";
 import { keyInPeriod } from "../../../storage/periods/periods.ts";
 import { closingTime, periodClosed } from "../../../storage/rules/closing.ts";
+import type { Closing } from "../../../storage/rules/types.ts";
 import { eventTooLate } from "../../../storage/transaction/results.ts";
 import type { CommandRefusal } from "../../../storage/transaction/transaction.ts";
+import type { LimitState } from "../../../storage/working-set/limit-state-rows.ts";
+import type { LimitView } from "../../books/view.ts";
 import { findEvent } from "../limit-events.ts";
 import type { OpenEvent } from "../meters.ts";
-import { type CounterTarget, type LimitView, stateKey } from "../meters.ts";
-import {
-  type CandidatePeriod,
-  type Closing,
-  type Limit,
-  type LimitState,
-  limitKey,
-  type ResolvedPeriods,
-} from "../types.ts";
+import { type CounterTarget, stateKey } from "../meters.ts";
+import { type CandidatePeriod, type Limit, limitKey, type ResolvedPeriods } from "../types.ts";
 
 /** How long a claim outlasts its period if the counter is kept forever: 400 days, ms. */
 const CLAIM_MS = 34_560_000_000;

@@ -1,7 +1,8 @@
 /** The sliding window of cluster version 5. */
 
 import { divideUp, greater, INT64_MAX, lesser } from "../../../../base/index.ts";
-import { type LimitView, type LimitWriter, type Meter, RateMeter, stateKey } from "../meters.ts";
+import type { LimitView, LimitWriter } from "../../books/view.ts";
+import { type Meter, RateMeter, stateKey } from "../meters.ts";
 
 /**
  * The count of the current window plus that of the previous window, weighted by the part of it that is less than a window

@@ -35,6 +35,7 @@ import {
   encodePolicySettings,
   wireParts,
 } from "../../../storage/rules/codec.ts";
+import { nextStamp } from "../../../storage/rules/rules.ts";
 import {
   type Definition,
   encodedOutcome,
@@ -46,13 +47,8 @@ import type { Outcome } from "../../../types.ts";
 import { hasLoneSurrogate, utf8Bytes } from "../../../validate.ts";
 import { RESOLVED_ANCHOR, RESOLVED_ANCHOR_BYTES } from "../../billing/proposal-codec.ts";
 import { catchUpSubject } from "../../plans/assignments.ts";
-import {
-  decideRuleChange,
-  nextStamp,
-  type PutOverride,
-  type PutPolicy,
-  type RuleResult,
-} from "../rule-changes.ts";
+import type { PutOverride, RuleResult } from "../../plans/override-changes.ts";
+import { decideRuleChange, type PutPolicy } from "../rule-changes.ts";
 
 const POLICY_TAG = 19;
 const OVERRIDE_TAG = 20;
