@@ -57,7 +57,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
   "src/front-end": { tests: [...PACKAGES, API, "redis/*", "cli/serve/*", "e2e/breakdown"] },
   "src/state-machine": {
     tests: [
-      "state-machine/billing/*",
+      "state-machine/features/billing/*",
       "api/journeys/*",
       "sim/*",
       "fuzz/*",
@@ -102,7 +102,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
   "src/node/connections": { tests: ["cli/https", "cli/serve/*"], commands: chaos("overload", "leak") },
   "src/node/service": {
     tests: [
-      "state-machine/billing/*",
+      "state-machine/features/billing/*",
       "api/journeys/*",
       "sim/*",
       API,

@@ -126,7 +126,7 @@ export const BUGS: readonly Bug[] = [
   }),
   bug("T55", "a proposal never gets an outcome", SNAPSHOTS),
   bug("T56", "a retried command applied twice", {
-    elsewhere: "state-machine/retries/idempotency.test.ts",
+    elsewhere: "state-machine/entries/retries/idempotency.test.ts",
     title: "makes a retry get the first outcome, and changes nothing a second time",
   }),
 ];

@@ -9,7 +9,6 @@ import { fingerprintOf, OPERATION_KINDS } from "../../src/state-machine/entries/
 import * as machine from "../../src/state-machine/index.ts";
 import { openToRead } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
-import { recordBusySubject } from "../state-machine/encoding/billing-logs.ts";
 import { item } from "../state-machine/generators/commands.ts";
 import { erasureHistory } from "../state-machine/generators/erasure-history.ts";
 import { limiterHistory, usageHistory } from "../state-machine/generators/limiter-commands.ts";
@@ -19,6 +18,7 @@ import { flagItems, safeDefaultHistory } from "../state-machine/generators/safe-
 import { Coverage } from "../state-machine/independence/coverage.ts";
 import { runScript } from "../state-machine/independence/reads.ts";
 import { MemoryTable } from "../state-machine/kits/memory-table.ts";
+import { recordBusySubject } from "../state-machine/releases/billing-logs.ts";
 import { ownSeed, sized } from "../support/cases.ts";
 import { expectEqual } from "../support/equal.ts";
 import { importLatestRelease } from "../support/latest-release.ts";

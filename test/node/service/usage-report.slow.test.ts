@@ -1,4 +1,4 @@
-/** An invoice job over counters without stored periods, while the rules change. test/state-machine/billing covers stored periods. */
+/** An invoice job over counters without stored periods, while the rules change. test/state-machine/features/billing covers stored periods. */
 
 import { expect, it } from "vitest";
 import { Prng } from "../../../src/base/index.ts";

@@ -95,7 +95,7 @@ describe("the CI jobs for changed files", () => {
 
   it("include a mutant if the test that catches it, or the catalogue file that defines it, has changed", () => {
     for (const path of [
-      "test/state-machine/limiter/limiter-model.slow.test.ts",
+      "test/state-machine/features/limiter/limiter-model.slow.test.ts",
       "test/mutants/catalogue/limits.md",
     ]) {
       expect(findAffectedJobs([path]).join()).toContain("--only limit-refuses-the-last-unit");

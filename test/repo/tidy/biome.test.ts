@@ -18,7 +18,37 @@ const OFFENDERS: readonly (readonly [string, string, string])[] = [
   ["src/front-end/store.ts", 'import { a } from "../store/index.ts";', "noRestrictedImports"],
   ["src/cli/shared/package.ts", 'import pino from "pino";', "noRestrictedImports"],
   ["src/cli/serve/index.ts", 'export * from "./serve.ts";', "one by one"],
-  ["src/state-machine/credits/clock.ts", "Date.now();", "noRestrictedGlobals"],
+  [
+    "src/state-machine/storage/rules/upward.ts",
+    'import type { A } from "../../features/books/types.ts";',
+    "noRestrictedImports",
+  ],
+  [
+    "src/state-machine/features/books/later.ts",
+    'import type { A } from "../limiter/types.ts";',
+    "noRestrictedImports",
+  ],
+  [
+    "src/state-machine/features/counters/operations/later.ts",
+    'import type { A } from "../../books/types.ts";',
+    "noRestrictedImports",
+  ],
+  [
+    "src/state-machine/features/limiter/entry.ts",
+    'import type { A } from "../../entries/operations/all.ts";',
+    "noRestrictedImports",
+  ],
+  [
+    "src/state-machine/features/new/folder.ts",
+    'import type { A } from "../books/types.ts";',
+    "noRestrictedImports",
+  ],
+  [
+    "src/state-machine/shared.ts",
+    'import type { A } from "./storage/rules/types.ts";',
+    "noRestrictedImports",
+  ],
+  ["src/state-machine/features/credits/clock.ts", "Date.now();", "noRestrictedGlobals"],
   ["src/client/node-module.ts", 'import fs from "node:fs";', "noRestrictedImports"],
   ["src/api/package.ts", 'await import("better-sqlite3");', "noRestrictedImports"],
   ["scripts/install.js", 'import "./ci/run.ts";', "noRestrictedImports"],

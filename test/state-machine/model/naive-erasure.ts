@@ -1,7 +1,7 @@
 /**
  * Erasures and new expiries in the naive model. An erasure deletes the subject from every list of the model, so nothing is left that
  * could treat the name differently from a new one. The model counts only periods toward the limit of a step, so a history must not
- * reach that limit with other items. test/state-machine/erasure/interrupted.slow.test.ts does.
+ * reach that limit with other items. test/state-machine/features/erasure/interrupted.slow.test.ts does.
  *
  * Two rare histories fail although the product is right. A step that stops after a period keeps that period's referrals, which the
  * model forgets. And a lone step for the plan changes the limit of closed periods, which `PlanAudit` reports.
