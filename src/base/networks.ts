@@ -39,7 +39,8 @@ function parseNetwork(text: string, mode: SubjectMode): { client: string; isWide
     const bits = Number(length ?? 32);
     return bits > 32 ? undefined : { client: address, isWide: bits < 32 };
   }
-  const [groups, bits] = [parseIPv6(address), Number(length ?? 128)];
+  const groups = parseIPv6(address);
+  const bits = Number(length ?? 128);
   if (groups === undefined || bits > 128) return undefined;
   if (groups[5] === 0xffff && groups.findIndex((group) => group !== 0) === 5) {
     const [high = 0, low = 0] = groups.slice(6);

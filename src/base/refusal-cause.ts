@@ -35,7 +35,9 @@ export function formatRefusal(
   format: (amount: bigint) => string = String,
 ): string {
   const { cost, limit, remaining, cause } = refusal;
-  const [left, max, were] = [format(remaining), format(limit), remaining === 1n ? "was" : "were"];
+  const left = format(remaining);
+  const max = format(limit);
+  const were = remaining === 1n ? "was" : "were";
   const reasons: Record<RefusalCause, string> = {
     rate: `and the rate limit of ${max} had ${left} left`,
     allowance: `and the allowance of ${max} had ${left} left`,

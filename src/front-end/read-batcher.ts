@@ -76,7 +76,8 @@ export function combineGets(keys: readonly string[]): Batch {
     split(answer) {
       assert(answer.kind === "getMany", "front end: a getMany query has a getMany result");
       return keys.map((key, at) => {
-        const [value, revision = 0] = [answer.values[at], answer.revisions[at]];
+        const value = answer.values[at];
+        const revision = answer.revisions[at] ?? 0;
         const expiresAt = answer.ends?.[at];
         const held = answer.held?.[at];
         const small = answer.small?.[at];

@@ -287,7 +287,8 @@ export const COMMANDS: Readonly<Record<Group, readonly CommandRow[]>> = {
       },
     ),
     row("time", 1, free, "Returns the time on this node's clock.", () => {
-      const [seconds, ms] = [Math.floor(Date.now() / 1_000), Date.now() % 1_000];
+      const seconds = Math.floor(Date.now() / 1_000);
+      const ms = Date.now() % 1_000;
       return array([bulk(`${seconds}`), bulk(`${ms * 1_000}`)]);
     }),
     row("role", 1, free, "Returns `master`, because every node accepts writes.", () =>

@@ -53,7 +53,8 @@ export class ErrorTracker {
     for (let values = 1; values > 0 && at < text.length; values--) {
       const end = text.indexOf("\r\n", at);
       if (end < 0) return text.length;
-      const [type = "", line] = [text[at], text.slice(at + 1, end)];
+      const type = text[at] ?? "";
+      const line = text.slice(at + 1, end);
       at = end + 2;
       if (type === "-") this.#onError(name, line, faults?.get(line));
       else if (line === "-1") continue;

@@ -47,7 +47,8 @@ function decodeUtf8(bytes: string): string | undefined {
 /** Decodes as many characters as fit in `bytesMax`. Control characters and invalid UTF-8 are percent-encoded. */
 function escapeBeginning(bytes: string, bytesMax: number): string {
   if (ASCII.test(bytes)) return bytes.slice(0, bytesMax);
-  let [text, size] = ["", 0];
+  let text = "";
+  let size = 0;
   for (const [sequence] of bytes.matchAll(CHARACTER)) {
     const character = sequence < "\x80" ? sequence : decodeUtf8(sequence);
     const part = character === undefined || /\p{Cc}/u.test(character) ? escapeBytes(sequence) : character;

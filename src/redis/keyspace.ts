@@ -99,10 +99,12 @@ export class Keyspace {
   scan({ args, database }: CommandInput, runner: Reader): AsyncPlan {
     const cursor = /^[0-9]{1,16}$/.test(args[0] ?? "") ? Number(args[0]) : Number.NaN;
     if (!Number.isSafeInteger(cursor)) throw new CommandError(REDIS_ERRORS.invalidCursor);
-    let [pattern, count] = [parsePattern("*", database), PAGE_DEFAULT];
+    let pattern = parsePattern("*", database);
+    let count = PAGE_DEFAULT;
     let type: string | undefined;
     for (let at = 1; at < args.length; at += 2) {
-      const [word, value] = [(args[at] ?? "").toUpperCase(), args[at + 1]];
+      const word = (args[at] ?? "").toUpperCase();
+      const value = args[at + 1];
       if (value === undefined) throw new CommandError(REDIS_ERRORS.syntax);
       if (word === "MATCH") pattern = parsePattern(value, database);
       else if (word === "TYPE") type = value.toLowerCase();

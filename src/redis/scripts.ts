@@ -115,7 +115,8 @@ export function planBuiltIn(
   const count = script === undefined ? 2 : 1;
   if (args[0] !== String(count))
     throw new CommandError(`ERR this script has ${countOf(count, "key")}`, "script");
-  const [keys, rest] = [args.slice(1, 1 + count), args.slice(1 + count)];
+  const keys = args.slice(1, 1 + count);
+  const rest = args.slice(1 + count);
   if (script !== undefined) return script(parseKey(keys[0], database), rest, protocol);
   return sha === SLIDING.read ? slidingWindow(keys, rest, context) : acquireInWindow(keys, rest, context);
 }

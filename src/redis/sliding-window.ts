@@ -82,11 +82,14 @@ export function acquireInWindow(
   [limit, seconds, amount]: readonly string[],
   { protocol, database, runner }: Omit<CommandInput, "args"> & { readonly runner: Runner },
 ): Plan {
-  const [beforeKey, key] = [parseKey(keys[0], database), parseKey(keys[1], database)];
+  const beforeKey = parseKey(keys[0], database);
+  const key = parseKey(keys[1], database);
   // This call only validates: it rejects a window length that is not positive, as the script's `SET … PX` does in
   // Redis.
   parseExpiry("EX", seconds, "evalsha");
-  const [max, by, lengthMs] = [parseInt64(limit), parseInt64(amount), parseLengthMs(seconds)];
+  const max = parseInt64(limit);
+  const by = parseInt64(amount);
+  const lengthMs = parseLengthMs(seconds);
   const attempt = async (): Promise<boolean | undefined> => {
     const seen = (await runner.readCounters([beforeKey, key])).map(firstResult);
     if (seen.some((one) => one?.small)) throw new CommandError(REDIS_ERRORS.wrongType);

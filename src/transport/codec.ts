@@ -176,7 +176,8 @@ function decodeContent(value: unknown): FrameContent {
     case CLOCK:
       return { kind: "clock", clockMs: fields.integer("clock") };
     case DISK_LEVEL: {
-      const [isLow, isFull] = [fields.flag("isLow"), fields.flag("isFull")];
+      const isLow = fields.flag("isLow");
+      const isFull = fields.flag("isFull");
       return { kind: "diskLevel", level: isFull ? "full" : isLow ? "low" : "ok" };
     }
     case SLOW_DOWN:

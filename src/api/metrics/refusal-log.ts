@@ -54,12 +54,11 @@ export class RefusalLog {
   #since = Date.now();
 
   add(policy: string, subject: string, amount: bigint, verdict: Verdict): void {
-    const [at, available] = [Date.now(), availableAmount(verdict)];
-    const [cost, limit, remaining] = [
-      `${amount}`,
-      `${verdict.capacity}`,
-      `${available > 0n ? available : 0}`,
-    ];
+    const at = Date.now();
+    const available = availableAmount(verdict);
+    const cost = `${amount}`;
+    const limit = `${verdict.capacity}`;
+    const remaining = `${available > 0n ? available : 0}`;
     const log = this.#policies.get(policy)?.get(subject) ?? this.#create(subject);
     const last = log.refusals.at(-1);
     const isEqual = last?.cost === cost && last.limit === limit && last.remaining === remaining;

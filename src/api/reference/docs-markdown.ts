@@ -65,7 +65,8 @@ export function apiMarkdown(
           .flatMap((entry) => operationParts(document, entry, base))
           .filter((part) => name !== "Pages" || !PAGE_DEFAULTS.includes(part)),
       ]);
-  const [mainRoutes, otherRoutes] = [joinParts(chapters(false)), joinParts(chapters(true))];
+  const mainRoutes = joinParts(chapters(false));
+  const otherRoutes = joinParts(chapters(true));
   const schemas = Object.entries(document.components.schemas);
   const isOther = (name: string): boolean =>
     otherRoutes.includes(schemaLink(name)) && !mainRoutes.includes(schemaLink(name));

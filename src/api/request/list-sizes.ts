@@ -51,7 +51,8 @@ function findInList(
   input: object,
 ): OversizeList | undefined {
   const names = Array.isArray(input) ? undefined : Object.keys(input);
-  const [{ length }, max] = [names ?? (input as unknown[]), maxLength(list)];
+  const { length } = names ?? (input as unknown[]);
+  const max = maxLength(list);
   if (length > max) return { path: [], length, max };
   for (let at = 0; at < length; at++) {
     const step = names?.[at] ?? at;

@@ -97,7 +97,8 @@ export function postMessage(
   message: Message,
   stop: AbortSignal,
 ): Promise<PostFailure | undefined> {
-  const [url, body] = [new URL(webhook.url), exactJson(describeMessage(message))];
+  const url = new URL(webhook.url);
+  const body = exactJson(describeMessage(message));
   const headers = {
     "content-type": "application/json",
     "user-agent": "raftally",

@@ -19,7 +19,8 @@ export function applyExpiry(
   return explainingErrors(parsed, terminal, `apply the expiry of the policy ${policy}`, async () => {
     const { policies } = createScanClient(parsed);
     const expected = await policies.applyExpiry(policy, { dryRun: true });
-    const [updated, removed] = [countOf(expected.updated, "period"), countOf(expected.removed, "period")];
+    const updated = countOf(expected.updated, "period");
+    const removed = countOf(expected.removed, "period");
     const preview = `${updated} would get another expiry, and ${removed} would be removed at once.`;
     if (dryRun) {
       terminal.out(json ? JSON.stringify({ policy, ...expected }) : preview);

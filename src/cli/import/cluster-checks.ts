@@ -73,7 +73,8 @@ async function refuseHolds(
   // One page spares an import into a nearly empty cluster from looking up each key.
   const page = await client.list({ prefix: values.keyPrefix ?? "", limit: PAGE_MAX }).catch(() => undefined);
   if (page !== undefined && page.cursor === undefined && !page.counters.some(({ held }) => held)) return;
-  let [count, example] = [0, ""];
+  let count = 0;
+  let example = "";
   for await (const some of entries())
     for (let start = 0; start < some.length; start += PAGE_MAX) {
       const keys = some.slice(start, start + PAGE_MAX).map(({ key }) => key);

@@ -42,7 +42,7 @@ export async function withFurtherDoubts(
   const doubts = [first];
   // A cluster that is down must not delay the refusal, so these runs do not wait for it.
   const silent = { ...terminal, error: () => undefined };
-  for (let [error, values] = [first, given]; Object.keys(assume(error, values)).length > 0;) {
+  for (let error = first, values = given; Object.keys(assume(error, values)).length > 0;) {
     values = { ...values, ...assume(error, values), dryRun: true, skipBadRows: true };
     const next = await action({
       source: source.as(values.encoding),

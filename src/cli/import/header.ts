@@ -126,7 +126,8 @@ function hasChosenName({ cells }: Cells, { keyColumn, valueColumn }: LayoutOptio
 
 function isData(row: Cells, options: LayoutOptions): boolean {
   if (hasChosenName(row, options)) return false;
-  const [{ cells }, { valueColumn }] = [row, options];
+  const { cells } = row;
+  const { valueColumn } = options;
   const isValue = (cell = ""): boolean =>
     (STARTS_WITH_DIGIT.test(cell) && !NAME_WITH_DIGIT.test(cell.trim())) || PLACEHOLDER.test(cell.trim());
   if (valueColumn !== undefined && isPosition(valueColumn)) return isValue(cells[Number(valueColumn) - 1]);

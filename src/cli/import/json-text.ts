@@ -45,7 +45,8 @@ export function* splitMembers(text: string): Generator<string, void, void> {
 export function* splitFields(text: string): Generator<readonly [string, string], void, void> {
   for (const member of splitMembers(text)) {
     const end = endOfString(member, 0) + 1;
-    const [name, rest] = [parseMember(member.slice(0, end)), member.slice(end).trimStart()];
+    const name = parseMember(member.slice(0, end));
+    const rest = member.slice(end).trimStart();
     if (typeof name !== "string" || !rest.startsWith(":")) throw notJson();
     yield [name, rest.slice(1).trimStart()];
   }
@@ -60,7 +61,9 @@ function notJson(): ImportError {
 
 /** Returns the position of the comma or bracket after the member, or the length of the text if there is none. */
 function findMemberEnd(text: string, start: number, bytesMax: number): number {
-  let [depth, digits, bytes] = [0, 0, 0];
+  let depth = 0;
+  let digits = 0;
+  let bytes = 0;
   for (let at = start; at < text.length; at += 1) {
     const character = text.charAt(at);
     if (character === '"') at = endOfString(text, at);

@@ -182,7 +182,8 @@ export class RedisScan {
     const counters = fields.map(async (field, at) => {
       const label = `${visible(key)} (field ${isUtf8(field) ? visible(String(field)) : escapeBytes(field)})`;
       if (!isUtf8(field)) return this.#skip(label, "the field is not valid UTF-8");
-      const [name, text] = [`${key}:${String(field)}`, String(pairs[2 * at + 1])];
+      const name = `${key}:${String(field)}`;
+      const text = String(pairs[2 * at + 1]);
       const counter = this.#toCounter({ name, label, text, ttls: [keyTtl, fieldTtls[at] ?? -1], readAt });
       const collision = counter.length === 0 ? undefined : await findCollision(name, key, lookup);
       return collision === undefined ? counter : this.#skip(label, collision);

@@ -107,12 +107,14 @@ function toLimit({ positionals: [name = "", subject], values }: ParsedBy<typeof 
 }
 
 function explainResult(result: Omit<LimitResult, "position">, parsed: ParsedBy<typeof OPTIONS>): string {
-  const [{ limit, used, held = 0n, remaining }, { cost, window }] = [result, parsed.values];
+  const { limit, used, held = 0n, remaining } = result;
+  const { cost, window } = parsed.values;
   const kind = window === undefined ? findLimitKind(result.key, result.windowMs) : "rate";
   const room = limit - used - held;
   const hasBalance =
     kind === "allowance" && parsed.positionals.length > 1 && (limit === 0n || remaining > room);
-  const [available, isBlocked] = [remaining || room, result.blockedUntil !== undefined];
+  const available = remaining || room;
+  const isBlocked = result.blockedUntil !== undefined;
   const cause = findRefusalCause({ kind, cost, limit, held, available, hasBalance, isBlocked });
   return formatRefusal({ cost, limit, remaining, cause });
 }

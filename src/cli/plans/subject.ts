@@ -81,8 +81,10 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
     });
     const quotas: Awaited<ReturnType<typeof readQuota>>[] = [];
     for (const limit of subject.limits) if (limit.per) quotas.push(await readQuota(client, limit, terminal));
-    const [grants, periods] = [quotas.flatMap((one) => one.grants), quotas.flatMap((one) => one.periods)];
-    const [days, labels] = [quotas.flatMap((one) => one.days), quotas.flatMap((one) => one.labels)];
+    const grants = quotas.flatMap((one) => one.grants);
+    const periods = quotas.flatMap((one) => one.periods);
+    const days = quotas.flatMap((one) => one.days);
+    const labels = quotas.flatMap((one) => one.labels);
     if (parsed.values.json) {
       terminal.out(
         printExact({ ...subject, refusals, since, missing, grants, periods, days, labels } as object as Json),

@@ -25,7 +25,8 @@ export async function readCertificate(files: CertificateFiles, nowMs: number): P
         "and certificate, and put this node's certificate before those of the certificate authority",
     );
   }
-  const [beginsMs, expiresMs] = [Date.parse(x509.validFrom), Date.parse(x509.validTo)];
+  const beginsMs = Date.parse(x509.validFrom);
+  const expiresMs = Date.parse(x509.validTo);
   if (expiresMs <= nowMs) {
     throw new StartRefusal(
       `the certificate in ${files.cert} expired at ${formatTimestamp(expiresMs)}: renew it`,

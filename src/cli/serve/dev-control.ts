@@ -36,7 +36,8 @@ async function perform(node: SupervisedNode, request: IncomingMessage): Promise<
   if (method !== "POST") throw new ProblemError("METHOD_NOT_ALLOWED", USAGE, { allow: "POST" });
   const body: unknown = JSON.parse((await text(request)) || "{}", (_, own: unknown) => own ?? undefined);
   if (!(body instanceof Object) || Array.isArray(body)) throw new RangeError(USAGE);
-  const [fields, [value]] = [Object.keys(body).join(), Object.values(body) as unknown[]];
+  const fields = Object.keys(body).join();
+  const [value] = Object.values(body) as unknown[];
   const time = new Date(parseTimestamp(typeof value === "string" ? value : ""));
   const isTime = !Number.isNaN(time.getTime());
   const isDuration = typeof value === "string" || typeof value === "number";

@@ -9,7 +9,8 @@ export const CALM_MS = 10_000;
 export function logShedding(
   log: Pick<Logger, "info" | "warn">,
 ): (isShedding: boolean, refused: number) => void {
-  let [active, total] = [0, 0];
+  let active = 0;
+  let total = 0;
   let endTimer: NodeJS.Timeout | undefined;
   const end = (): void => {
     log.info({ event: "shedding-ended", refused: total }, "this node no longer sheds requests");

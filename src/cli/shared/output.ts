@@ -16,7 +16,8 @@ export const CONSOLE: Terminal = {
   nonBlocking: () => {
     const gap = (lines: number): string =>
       `raftally: ${lines} lines were dropped here because the output was not being read\n`;
-    const [out, error] = [new LogWriter(1, gap), new LogWriter(2, gap)];
+    const out = new LogWriter(1, gap);
+    const error = new LogWriter(2, gap);
     return {
       out: (line) => out.write(`${line}\n`),
       error: (line) => error.write(`${line}\n`),

@@ -97,7 +97,8 @@ export class SendWindow {
   }
 
   #send(sender: Sender, options: AttemptOptions): Promise<AttemptResult> {
-    const [weight, sentMs] = [sender.weigh(), performance.now()];
+    const weight = sender.weigh();
+    const sentMs = performance.now();
     this.#inFlight += weight;
     return sender.send(options).then((result) => {
       this.#inFlight -= weight;

@@ -133,7 +133,8 @@ export class CircuitBreaker {
    * @param isProbe - a probe writes nothing, so one failed call after it opens the breaker again.
    */
   async run<T>(call: () => Promise<T>, isProbe = false): Promise<T | undefined> {
-    const [startMs, { timeoutMs, isOpen }] = [performance.now(), this];
+    const startMs = performance.now();
+    const { timeoutMs, isOpen } = this;
     if (isOpen) {
       if (startMs < this.#probeAtMs) return undefined;
       // The next probe must not depend on the end of this one, which Cloudflare Workers may cancel.

@@ -22,7 +22,8 @@ export class LargestLimits {
   readonly #policies = new Map<string, Seen>();
 
   note(policy: string, verdict: LimitVerdict): void {
-    const [size, seen] = [sizeOf(verdict), this.#policies.get(policy)];
+    const size = sizeOf(verdict);
+    const seen = this.#policies.get(policy);
     // The limit of a blocked subject says nothing about the others.
     if (size === 0) return;
     if (seen === undefined) this.#policies.set(policy, { largest: verdict });

@@ -139,7 +139,8 @@ export function requestLimiter<Args extends unknown[]>(
     const outcome = await checking;
     return outcome.lease ? decideWithSlot(outcome, outcome.lease, names, args) : decide(outcome, names, args);
   };
-  const [missingSubject, checkOnce] = [sharedSubject(), oncePerRequest()];
+  const missingSubject = sharedSubject();
+  const checkOnce = oncePerRequest();
   return async (...args) => {
     const skips = options.skip?.(...args);
     if (isPromise(skips) ? await skips : skips) return SERVE;

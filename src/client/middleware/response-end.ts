@@ -16,7 +16,8 @@ interface NodeStream {
 
 /** Returns false if the visitor has disconnected already. */
 export function watchNodeResponse(nodeSocket: object, nodeResponse: object, end: () => void): boolean {
-  const [socket, response] = [nodeSocket as NodeStream, nodeResponse as NodeStream];
+  const socket = nodeSocket as NodeStream;
+  const response = nodeResponse as NodeStream;
   if (socket.destroyed || response.destroyed) {
     end();
     return false;

@@ -47,7 +47,8 @@ export async function verifyWebhook(
     throw new RangeError(
       "the body of a webhook must be the text or the bytes of the request, and not parsed JSON",
     );
-  const [id, timestamp] = [readHeader(headers, "webhook-id"), readHeader(headers, "webhook-timestamp")];
+  const id = readHeader(headers, "webhook-id");
+  const timestamp = readHeader(headers, "webhook-timestamp");
   if (!(Math.abs(Date.now() - 1_000 * Number(timestamp)) <= TOLERANCE_MS))
     throw new InvalidWebhook("the webhook's timestamp is more than five minutes from this machine's clock");
   const text = typeof body === "string" ? body : new TextDecoder().decode(body);

@@ -23,7 +23,8 @@ export function layOut(periods: readonly Bar[]): Layout {
   const rough = Math.max(1, (high - low) / 5);
   const power = 10 ** Math.floor(Math.log10(rough));
   const step = power * ([1, 2, 5].find((factor) => factor * power >= rough) ?? 10);
-  const [first, last] = [Math.floor(low / step), Math.ceil(high / step)];
+  const first = Math.floor(low / step);
+  const last = Math.ceil(high / step);
   const ticks = Array.from({ length: last - first + 1 }, (_, at) => (first + at) * step);
   const y = (value: number): number => ((last - value / step) / (last - first)) * 100;
   const gap = values.length > SPACED_BARS_MAX ? 0 : 0.12;

@@ -60,7 +60,8 @@ export function History({ counterKey, selection, range, found, counter }: Histor
       {label}
     </button>
   );
-  const [first, last] = [data?.periods[0], data?.periods.at(-1)];
+  const first = data?.periods[0];
+  const last = data?.periods.at(-1);
   const oldest = found?.find((one) => seriesId(one) === seriesId(selection));
   const pager = (
     <div class="one-pager">

@@ -18,7 +18,8 @@ interface StripProps {
 }
 
 export function Strip({ lane, columns, step }: StripProps): VNode {
-  const [width, height] = [columns * step, CELL_HEIGHT + RUN_HEIGHT];
+  const width = columns * step;
+  const height = CELL_HEIGHT + RUN_HEIGHT;
   return (
     <svg
       class="log-strip"

@@ -178,7 +178,8 @@ function describeSplit(some: readonly ViewedNode[], others: readonly ViewedNode[
 }
 
 function describeCutLink(a: ViewedNode, b: ViewedNode): string {
-  const [there, back] = [reaches(a, b), reaches(b, a)];
+  const there = reaches(a, b);
+  const back = reaches(b, a);
   if (there === true) return `Messages from ${b.id} do not reach ${a.id}.`;
   if (back === true) return `Messages from ${a.id} do not reach ${b.id}.`;
   return `${a.id} and ${b.id} do not reach each other.`;

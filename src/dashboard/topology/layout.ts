@@ -41,7 +41,8 @@ export function layOut(count: number, available: number): Layout {
   // Stretch the layout vertically so that the nodes use the full height. Otherwise three nodes on a circle would leave
   // a gap at the bottom.
   const heights = angles.map((angle) => (count <= 2 ? 0 : Math.sin(angle)));
-  const [highest, lowest] = [Math.min(0, ...heights), Math.max(0, ...heights)];
+  const highest = Math.min(0, ...heights);
+  const lowest = Math.max(0, ...heights);
   const down = Math.max(0, height / 2 - room);
   const stretch = lowest === highest ? 0 : (2 * down) / (lowest - highest);
   const widest = width / 2 - radius - (narrow ? 20 : 44);
@@ -72,11 +73,14 @@ export function labelPosition(from: number, to: number, count: number): number {
  * `offset` pixels to the right, looking from `from` to `to`, so that opposite directions do not overlap.
  */
 export function edgeSegment(from: Point, to: Point, gap: number, offset = 0): readonly [Point, Point] {
-  const [dx, dy] = [to.x - from.x, to.y - from.y];
+  const dx = to.x - from.x;
+  const dy = to.y - from.y;
   const length = Math.hypot(dx, dy);
   if (length <= 2 * gap) return [from, to];
-  const [ux, uy] = [dx / length, dy / length];
-  const [sx, sy] = [-uy * offset, ux * offset];
+  const ux = dx / length;
+  const uy = dy / length;
+  const sx = -uy * offset;
+  const sy = ux * offset;
   return [
     { x: from.x + ux * gap + sx, y: from.y + uy * gap + sy },
     { x: to.x - ux * gap + sx, y: to.y - uy * gap + sy },

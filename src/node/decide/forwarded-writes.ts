@@ -115,7 +115,8 @@ export class ForwardedWrites<Write extends { readonly bundle: Bundle }> {
     readonly found: readonly Located<Write>[];
     readonly skipped: readonly Write[];
   } {
-    const [found, skipped]: [Located<Write>[], Write[]] = [[], []];
+    const found: Located<Write>[] = [];
+    const skipped: Write[] = [];
     const tags = entry.kind === "command" && entry.term === this.term ? readTags(entry.data) : [];
     for (const { sender, seq, ...place } of tags) {
       if (sender !== this.#sender) continue;
@@ -144,7 +145,8 @@ export class ForwardedWrites<Write extends { readonly bundle: Bundle }> {
    * earlier entries to {@link takeContained}. The `lost` writes never took effect, and the `hidden` ones may have.
    */
   takeOutdated(term: Term): { readonly lost: readonly Write[]; readonly hidden: readonly Write[] } {
-    const [lost, hidden]: [Write[], Write[]] = [[], []];
+    const lost: Write[] = [];
+    const hidden: Write[] = [];
     for (const attempt of this.#attempts.values()) {
       if (attempt.origin.term >= term) break;
       (attempt.isHidden ? hidden : lost).push(this.#remove(attempt));

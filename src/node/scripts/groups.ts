@@ -36,7 +36,8 @@ export function formGroups<Job extends Keyed>(
   const owners = new Map<string, Group<Job>>();
   const reserved = new Set<string>();
   const chosen: Job[] = [];
-  let [requestBytes, ownCounters] = [0, 0];
+  let requestBytes = 0;
+  let ownCounters = 0;
   for (const job of waiting) {
     if (owners.size + ownCounters >= ROUND_KEYS_MAX || requestBytes >= ROUND_BYTES_MAX) break;
     if (!mayShare(chosen[0] ?? job, job)) continue;

@@ -40,7 +40,9 @@ export function absentRow(key: string): CounterRow {
 export function toRows(keys: readonly string[], answer: CountersAnswer): CounterRow[] {
   const { values, revisions, ends } = answer;
   return keys.map((key, at): CounterRow => {
-    const [value = 0n, revision = 0, expiresAt] = [values[at], revisions[at], ends?.[at]];
+    const value = values[at] ?? 0n;
+    const revision = revisions[at] ?? 0;
+    const expiresAt = ends?.[at];
     const row = expiresAt === undefined ? { key, value, revision } : { key, value, revision, expiresAt };
     const small = answer.small?.[at];
     if (answer.isPeriod?.[at] === true)

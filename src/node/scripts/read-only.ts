@@ -28,7 +28,8 @@ export function runAsRead(
   { keys: declared, request, seed, caller, mayAddEntry, accessVersion }: ScriptJob,
   callback: (result: ScriptResult | undefined) => void,
 ): void {
-  let [restarts, moves] = [0, 0];
+  let restarts = 0;
+  let moves = 0;
   /** The scheduler's time limit covers all runs of the job. */
   let arrivedMs: number | undefined;
 

@@ -120,7 +120,8 @@ export class TimeZone {
 
   /** Whether the local hour at `time` had already begun once before the clocks went back. */
   isRepeatedHour(time: number): boolean {
-    const [before, now] = [this.offset(time - DAY_MS), this.offset(time)];
+    const before = this.offset(time - DAY_MS);
+    const now = this.offset(time);
     if (before <= now) return false;
     const changedAt = firstMinute(time - DAY_MS, time, (at) => this.offset(at) === now);
     return Math.floor((time + now) / HOUR_MS) * HOUR_MS < changedAt + before;
@@ -128,7 +129,8 @@ export class TimeZone {
 
   #readDay(start: number): DayOffsets {
     const end = start + DAY_MS;
-    const [before, after] = [this.#readOffset(start), this.#readOffset(end)];
+    const before = this.#readOffset(start);
+    const after = this.#readOffset(end);
     const changesAt =
       before === after ? end : firstMinute(start, end, (at) => this.#readOffset(at) === after);
     return { before, changesAt, after };
@@ -146,7 +148,8 @@ export class TimeZone {
  * Minutes are precise enough, because time zones change their offset only at whole minutes.
  */
 export function firstMinute(from: number, to: number, holds: (time: number) => boolean): number {
-  let [low, high] = [Math.floor(from / MINUTE_MS), Math.floor(to / MINUTE_MS)];
+  let low = Math.floor(from / MINUTE_MS);
+  let high = Math.floor(to / MINUTE_MS);
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2);
     if (holds(middle * MINUTE_MS)) high = middle;

@@ -31,7 +31,8 @@ export function createWriters(
  * then submitted again, in bundles that contain no such command.
  */
 function withResubmission(createBundler: () => Bundler): Writer {
-  const [mixed, nonGrowing] = [createBundler(), createBundler()];
+  const mixed = createBundler();
+  const nonGrowing = createBundler();
   const grows = ({ operation }: Command): boolean => operation.kind === "add" || addsData(operation);
   const isRefused = (result: WriteResult | WritesResult): boolean =>
     result.kind === "failed" && result.code === "DISK_FULL";

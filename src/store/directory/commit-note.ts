@@ -30,7 +30,8 @@ export function writeCommitNote(directory: string, { index, chain }: EntryName):
 export function readCommitNote(directory: string, log: readonly Entry[]): number {
   try {
     const fields = parseObject(parseJsonText(readFileSync(join(directory, NOTE_FILE), "utf8")), NOTE_FILE);
-    const [index, chain] = [countField(fields, "index"), countField(fields, "chain")];
+    const index = countField(fields, "index");
+    const chain = countField(fields, "chain");
     return log.some((entry) => entry.index === index && entry.chain === chain) ? index : 0;
   } catch {
     return 0;

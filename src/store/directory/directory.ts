@@ -129,7 +129,8 @@ function refuseOtherMembers(identity: Identity, { directory, members }: InitOpti
       .map(({ id, peer, api }) => `${id}=${peer}@${api}`)
       .sort()
       .join(",");
-  const [known, given] = [text(identity.members), text(members)];
+  const known = text(identity.members);
+  const given = text(members);
   if (known === given) return;
   throw new IdentityError(
     "otherMembers",

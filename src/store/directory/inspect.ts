@@ -268,11 +268,9 @@ async function inspectState(
 async function readPageCounts(directory: string): Promise<DirectoryReport["statePages"]> {
   const file = await open(join(directory, STATE_FILE));
   const { buffer } = await file.read(Buffer.alloc(40)).finally(() => file.close());
-  const [pageBytes, pages, free] = [
-    buffer.readUInt16BE(16),
-    buffer.readUInt32BE(28),
-    buffer.readUInt32BE(36),
-  ];
+  const pageBytes = buffer.readUInt16BE(16);
+  const pages = buffer.readUInt32BE(28);
+  const free = buffer.readUInt32BE(36);
   return { usedBytes: (pages - free) * pageBytes, freeBytes: free * pageBytes };
 }
 

@@ -38,7 +38,8 @@ export async function readSkips(disk: Disk, directory: string): Promise<readonly
 
 function parseSkip(value: unknown): Skip {
   const fields = parseObject(value, "an entry");
-  const [index, chain] = [countField(fields, "index"), countField(fields, "chain")];
+  const index = countField(fields, "index");
+  const chain = countField(fields, "chain");
   return { index, chain, payload: stringField(fields, "payload") };
 }
 

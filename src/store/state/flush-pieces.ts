@@ -32,7 +32,8 @@ export function splitFlush(flush: Flush): { readonly rows: Flush; readonly piece
 }
 
 function packPiece(table: string, field: string, values: unknown[]): FlushPiece {
-  const [blobs, parts]: [number[], Uint8Array[]] = [[], []];
+  const blobs: number[] = [];
+  const parts: Uint8Array[] = [];
   values.forEach((value, at) => {
     if (!(value instanceof Uint8Array)) return;
     blobs.push(at);

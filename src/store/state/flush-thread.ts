@@ -129,7 +129,7 @@ export class FlushThread {
 
   #wait(): void {
     const { path, pollMs = POLL_MS } = this.#options;
-    for (let [polls, seen] = [0, ""]; polls < POLLS_MAX; polls++) {
+    for (let polls = 0, seen = ""; polls < POLLS_MAX; polls++) {
       if (Atomics.wait(this.#answered, 0, this.#received, pollMs) !== "timed-out") return;
       const modified = [path, `${path}-wal`]
         .map((file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs)

@@ -37,11 +37,7 @@ export function* packedCounters(
     return yield* counters.rows(prefix, after, totals);
   const select = database.prepare<unknown[], PackedPage>(PACKED).raw();
   const before = upperBound(prefix) ?? AFTER_ALL_KEYS;
-  for (
-    let [last, limit]: [string | undefined, number] = [after, PAGE_ROWS.first];
-    ;
-    limit = PAGE_ROWS.later
-  ) {
+  for (let last: string | undefined = after, limit: number = PAGE_ROWS.first; ; limit = PAGE_ROWS.later) {
     const rows =
       unpack(select.get(Number(!totals.smallValues), lowerBound(prefix, last), before, limit)) ??
       takeFirst(counters.rows(prefix, last, totals), limit);
@@ -58,7 +54,8 @@ function unpack([text, ...columns]: PackedPage = []): readonly CounterRow[] | un
   if (keys.length !== hashes.length) return undefined;
   const rows: CounterRow[] = [];
   for (const [at, key] of keys.entries()) {
-    const [value, revision] = [values[at], revisions[at]];
+    const value = values[at];
+    const revision = revisions[at];
     if (!isSafeInteger(value) || !isSafeInteger(revision)) return undefined;
     const row = { key, value: BigInt(value), revision };
     if (COUNTERS.hash(row) !== hashes[at]) return undefined;

@@ -23,7 +23,8 @@ export function resetStoredClock(database: Database, resetTo: number): Extract<O
   const flusher = new Flusher(database, WAL_BYTES_MAX);
   const items = [{ kind: "command", command: { operation: { kind: "resetClock" } } }] as const;
   const version = Math.max(CLOCK_RESET_VERSION, meta.position.configuration.version ?? 0);
-  const [format, budget] = [payloadFormat(version), version >= BUDGET_VERSION ? BUDGET : undefined];
+  const format = payloadFormat(version);
+  const budget = version >= BUDGET_VERSION ? BUDGET : undefined;
   for (;;) {
     const [item] = applyPayload(workingSet, { format, elapsed: 0, budget, resetTo, items }, LIMITS);
     const done = item?.kind === "command" && item.outcome.kind === "done" ? item.outcome : undefined;

@@ -39,7 +39,8 @@ function tableWriter(database: Database, table: Table): TableWriter {
     statement: lazily(`${into} VALUES ${Array(rows).fill(row).join(", ")}`),
   }));
   const deleteSql = `DELETE FROM ${table.name} WHERE ${equalTo(primaryKey(table)).join(" AND ")}`;
-  const [deleteOne, deleteUpTo] = [lazily(deleteSql), lazily(deleteSql.replace(/= \+\?$/, "<= +?"))];
+  const deleteOne = lazily(deleteSql);
+  const deleteUpTo = lazily(deleteSql.replace(/= \+\?$/, "<= +?"));
   return {
     put<Item>(items: readonly Item[], append: (item: Item, to: unknown[]) => void) {
       let at = 0;

@@ -181,7 +181,8 @@ function scanPage({ prefix, match = "*", order, after, limit }: ScanByOrder, sou
   assert(order === "key", "scan: pages of examined counters are in key order");
   const glob = compileGlob(match);
   const rows: CounterRow[] = [];
-  let [examined, last] = [0, ""];
+  let examined = 0;
+  let last = "";
   // Match each key inside this loop. The timeout is checked only as rows are read, so slow matching after the loop
   // could exceed the time limit.
   for (const row of source.rows(prefix, after?.key)) {
@@ -279,7 +280,8 @@ function sum(
     addHeld(group, held);
     group.counters++;
   }
-  let [skipped, skippedNumber] = [0, ""];
+  let skipped = 0;
+  let skippedNumber = "";
   for (const [key, value] of source.smallValues(prefix)) {
     skipped++;
     if (NUMBER_STRING.test(value)) skippedNumber ||= key;

@@ -181,7 +181,8 @@ export class StateStore {
     }, undefined);
     // If every query was a refused scan, no result carries the applied position. Get the position with an empty query.
     const { index, term } = lowest ?? (await this.#worker.call("query", [[]]));
-    const [given, scanned] = [(answered?.answers ?? []).values(), results.values()];
+    const given = (answered?.answers ?? []).values();
+    const scanned = results.values();
     const answers = queries.map((query): QueryAnswer => {
       if (!isScanQuery(query)) return defined(given.next().value, "state: each query has an answer");
       const result = defined(scanned.next().value, "state: each scan has an answer");

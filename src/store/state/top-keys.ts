@@ -12,11 +12,10 @@ export function topKeys(
   const best = new TopRows<KeyTotal>(query.limit, "highest");
   const sums: { total: bigint; held?: bigint; count: number; leftOut?: number } = { total: 0n, count: 0 };
   const overlaps = overlapTest(query);
-  const [unit, years] = [
-    unitOf(query.periods[0] ?? ""),
-    new Set(query.periods.map((name) => name.slice(0, 4))),
-  ];
-  let [otherUnit, hasUnit] = ["", false];
+  const unit = unitOf(query.periods[0] ?? "");
+  const years = new Set(query.periods.map((name) => name.slice(0, 4)));
+  let otherUnit = "";
+  let hasUnit = false;
   const onOther = (key: string, name: string): void => {
     if (!key.startsWith(query.prefix)) return;
     if (overlaps(name)) sums.leftOut = (sums.leftOut ?? 0) + 1;
@@ -63,7 +62,8 @@ function overlapTest({
   neighbors,
 }: Extract<ScanQuery, { readonly kind: "top" }>): (name: string) => boolean {
   const dates = new Set(periods.map((name) => splitName(name)[0]));
-  const [[before, own], [after]] = [splitName(neighbors?.[0] ?? ""), splitName(neighbors?.[1] ?? "")];
+  const [before, own] = splitName(neighbors?.[0] ?? "");
+  const [after] = splitName(neighbors?.[1] ?? "");
   return (name) => {
     if (own === "" && !name.includes("@") && !name.includes("~")) return dates.has(name);
     const [date, anchor] = splitName(name);
@@ -86,7 +86,8 @@ function* keyTotals(
   for (const { key: counter, value, held } of rows) {
     const colon = counter.lastIndexOf(":");
     if (colon < 1) continue;
-    const [key, name] = [counter.slice(0, colon), counter.slice(colon + 1)];
+    const key = counter.slice(0, colon);
+    const name = counter.slice(colon + 1);
     if (!names.has(name)) {
       onOther(key, name);
       continue;

@@ -43,12 +43,14 @@ export class TopRows<Row extends KeyTotal> {
   }
 
   #isWorse(a: number, b: number): boolean {
-    const [one, other] = [this.#heap[a], this.#heap[b]];
+    const one = this.#heap[a];
+    const other = this.#heap[b];
     return one !== undefined && other !== undefined && this.#compare(one, other) > 0;
   }
 
   #swap(a: number, b: number): void {
-    const [one, other] = [this.#heap[a], this.#heap[b]];
+    const one = this.#heap[a];
+    const other = this.#heap[b];
     if (one === undefined || other === undefined) return;
     this.#heap[a] = other;
     this.#heap[b] = one;

@@ -84,7 +84,8 @@ export class VisibleCounters {
     withSmall: boolean,
   ): Generator<CounterRow> {
     const filter = [Number(withSmall || !totals.smallValues), ...(totals.ends === 0 ? [] : [totals.time])];
-    const [from, before] = [lowerBound(prefix, after), upperBound(prefix)];
+    const from = lowerBound(prefix, after);
+    const before = upperBound(prefix);
     const { all, range } = this.#for(totals);
     const found =
       before === undefined ? all.iterate(...filter, from) : range.iterate(...filter, from, before);

@@ -60,6 +60,8 @@ const OFFENDERS: readonly (readonly [string, string, string])[] = [
   ["src/raft/clock.ts", "Date.now();", "noRestrictedGlobals"],
   ["src/state-machine/random.ts", "Math.random();", "noJsRestrictedProperties"],
   ["src/base/async.ts", "export async function a() {}", "synchronous"],
+  ["src/api/pair.ts", "export const [a, b] = [1, 2];", "one value"],
+  ["src/api/constant-pair.ts", "export const [a, b] = [1, 2] as const;", "one value"],
   ["src/raft/brand.ts", "export const a = 1 as Term;", "constructor"],
   ["src/raft/index.ts", 'export * from "./log.ts";', "one by one"],
   ["src/raft/second-index.ts", 'export type { A } from "./log.ts";', "may re-export"],

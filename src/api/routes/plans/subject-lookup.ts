@@ -110,7 +110,8 @@ export const findSubjects = route({
       throw new ProblemError("INVALID_QUERY", "give either search, or plan with its limit and cursor");
     const { policies } = (await readAsCaller(call, service, { kind: "policies" }, asCaller(call))).answer;
     const { plans, time } = (await readState(service, { kind: "plans" }, LINEARIZABLE)).answer;
-    const [text, ranges] = [escapeSubject(search), subjectRanges(policies, plans, visiblePrefixes(call))];
+    const text = escapeSubject(search);
+    const ranges = subjectRanges(policies, plans, visiblePrefixes(call));
     if (plan !== undefined) {
       const after = cursor === undefined ? undefined : decodeCursor(cursor, plan);
       return listByPlan(call, service, { plan, time, ranges, after, limit: limit ?? PAGE_DEFAULT });

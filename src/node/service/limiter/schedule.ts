@@ -96,7 +96,8 @@ export function resolveAnchor(
   time: number,
   isRenewal: boolean = false,
 ): ResolvedAnchor | undefined {
-  const [{ unit }, schedule] = [policy.settings, subjectSchedule(policy, override)];
+  const { unit } = policy.settings;
+  const schedule = subjectSchedule(policy, override);
   const running = schedule?.calendars.findLast(({ start }) => start <= time)?.per;
   if (anchor === undefined || unit === undefined || !takesAnchor(unit) || running === undefined)
     return undefined;

@@ -14,7 +14,8 @@ const ESCAPE = /%(?:u([0-9A-F]{4})|([0-9A-F]{2}))/g;
 export function escapeSubject(subject: string): string {
   const escaped = subject.search(ESCAPED) < 0 ? subject : subject.replace(ESCAPED, escapeCharacter);
   if (utf8Bytes(escaped) <= SUBJECT_BYTES_MAX && !isShortened(escaped)) return escaped;
-  let [beginning, bytes] = ["", HASH_BYTES];
+  let beginning = "";
+  let bytes = HASH_BYTES;
   for (const character of subject) {
     const part = character.replace(ESCAPED, escapeCharacter);
     bytes += utf8Bytes(part);

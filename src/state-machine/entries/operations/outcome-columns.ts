@@ -481,7 +481,7 @@ export function sliceOutcomes(
   const view = new DataView(packed.records);
   const starts = [0];
   const textStarts = [0];
-  for (let [at, textAt] = [0, 0]; at < view.byteLength;) {
+  for (let at = 0, textAt = 0; at < view.byteLength;) {
     textAt += view.getFloat64(at + CHARACTERS_AT, true);
     at += view.getFloat64(at + BYTES_AT, true);
     starts.push(at);

@@ -324,7 +324,8 @@ function decodeDone(
   const opened = wire.decodeOptional(session, wire.decodeCount);
   const lacksSession = operation.kind === "openSession" && opened === undefined;
   if (fields.length !== changes.length * 3 || !fits || lacksSession) throw new OutcomeMismatch();
-  const [left, named] = [amounts.values(), keys.values()];
+  const left = amounts.values();
+  const named = keys.values();
   const results = changes.map((change, at): Changed => {
     const changed = fields[at * 3 + 2];
     if (typeof changed !== "boolean") throw new MalformedBytes("a boolean was expected");

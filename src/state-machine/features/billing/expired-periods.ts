@@ -39,7 +39,8 @@ export function findExpiredPeriod(
   policy: Policy,
   search: ExpirySearch,
 ): ExpiryResult {
-  const [totals, { ends }] = [workingSet.totals(), search];
+  const totals = workingSet.totals();
+  const { ends } = search;
   const { firstExpired, lastExpired, legacyUntil } = readPast(policy);
   const [first, last] = ends;
   const hasExpired = lastExpired > 0 && Math.max(first, firstExpired) <= Math.min(last, lastExpired);
@@ -55,7 +56,8 @@ function searchTimers(
   policy: Policy,
   { ends: [first, last], afterTimer }: ExpirySearch,
 ): ExpiryResult {
-  const [states, prefix] = [workingSet.rows(LIMIT_STATES), `${PERIOD_TIMER}${lineageSet(policy)}:`];
+  const states = workingSet.rows(LIMIT_STATES);
+  const prefix = `${PERIOD_TIMER}${lineageSet(policy)}:`;
   // The search starts at the policy's shortest TTL. If a write to /v1/counters has shortened a TTL further, only the timer
   // finds that expiry.
   const keepMs = Math.min(...policy.closings.flatMap((closing) => closing.keepMs ?? []));

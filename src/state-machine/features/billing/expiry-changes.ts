@@ -11,7 +11,8 @@ import { expirePeriodNow, putPeriod } from "../books/period-writes.ts";
 import { periodKey } from "../books/subject-periods.ts";
 
 /* These must be the same on all nodes. A visit costs as much as the removal of `VISIT_COST` rows of a set. */
-const [FIRST_ROWS, VISIT_COST] = [500, 8];
+const FIRST_ROWS = 500;
+const VISIT_COST = 8;
 
 /** The change's own entry visits the first rows, because a jump of the clock could overtake the background work. */
 export function startExpirySweep(transaction: Transaction, before: Policy, after: Policy): void {
@@ -24,7 +25,8 @@ export function startExpirySweep(transaction: Transaction, before: Policy, after
 export function sweepExpiries(transaction: Transaction, cursor: string, budget: number): number {
   const { workingSet, writeSet, totals } = transaction;
   const [name = "", lineage, ...after] = cursor.split(":");
-  const [policy, rows] = [workingSet.rows(RULES).lineage(name, Number(lineage)), workingSet.rows(PERIODS)];
+  const policy = workingSet.rows(RULES).lineage(name, Number(lineage));
+  const rows = workingSet.rows(PERIODS);
   if (policy === undefined) return 0;
   const limit = Math.max(1, Math.ceil(budget / VISIT_COST));
   const page = rows.page(lineageSet(policy), after.join(":"), limit);

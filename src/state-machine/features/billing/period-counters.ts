@@ -29,7 +29,9 @@ export function listPeriodCounters(workingSet: WorkingSet, query: PeriodCounters
   const cursor = workingSet.openCursor({ prefix, after, limit: limit + 1 });
   const rows: CounterRow[] = [];
   const subjectAt = prefix.indexOf(":") + 1;
-  let [position, examined, hasJumped] = [after, 0, true];
+  let position = after;
+  let examined = 0;
+  let hasJumped = true;
   while (hasJumped) {
     hasJumped = false;
     for (const row of cursor.rowsAfter(position)) {

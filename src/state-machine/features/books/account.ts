@@ -105,7 +105,8 @@ export class OpenAccount implements Draft<Account> {
     const empty = { id: REFUNDS_ID, amount: 0n, left: 0n, since: time, serial: 0, expiresAt: undefined };
     const grant = this.grant(REFUNDS_ID) ?? { ...empty, isVoided: false };
     const added = refund - (grant.isVoided ? grant.left : 0n);
-    const [amount, left] = [grant.amount + added, grant.left + added];
+    const amount = grant.amount + added;
+    const left = grant.left + added;
     this.putGrant({ ...grant, amount, left, since: Math.min(grant.since, time), isVoided: false });
   }
 
@@ -160,7 +161,8 @@ export class OpenAccount implements Draft<Account> {
       return;
     const isEmpty = grants.length === 0 && ledger === undefined && claims.length === 0 && !isExhausted;
     writer.putRow(this.#set, accountId(this.#owner.subject), isEmpty ? undefined : ACCOUNT.encode(this));
-    const [old, latest] = [before.grants.at(-1), grants.at(-1)];
+    const old = before.grants.at(-1);
+    const latest = grants.at(-1);
     if (old?.id === latest?.id) return;
     if (old !== undefined) writer.putRow(this.#set, liveId(this.#owner.subject, old.expiresAt), undefined);
     if (latest !== undefined) writer.putRow(this.#set, liveId(this.#owner.subject, latest.expiresAt), []);

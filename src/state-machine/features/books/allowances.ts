@@ -41,7 +41,8 @@ export function highestAllowance(
   { first, last }: Omit<Overage, "amount">,
   allowances: readonly Allowance[],
 ): bigint {
-  const [{ until }, [ownEnd, spilledEnd]] = [period, findHorizons(history, period)];
+  const { until } = period;
+  const [ownEnd, spilledEnd] = findHorizons(history, period);
   const [since, end] =
     last < until ? [first, ownEnd] : [Math.min(Math.max(first, until), spilledEnd - 1), spilledEnd];
   let highest = 0n;

@@ -304,7 +304,8 @@ export class Balance {
     if (!this.isAfterEnd(usedAt)) return by > this.room ? lesser(by, this.roomAt(usedAt)) : by;
     // A reservation between an anchor and its late request was checked against this period's allowance. That allowance therefore
     // pays for the settlement if other calls have used or reserved the next allowance.
-    const [own, next] = [lesser(this.room, reserved), this.roomAt(usedAt)];
+    const own = lesser(this.room, reserved);
+    const next = this.roomAt(usedAt);
     const covered = lesser(by, greater(own, next));
     const unheld = greater(0n, next - this.heldElsewhere(usedAt));
     // After a refund of another fragment's usage, the included usage can be negative. Nothing spills then, as `spilled` is a part of it.
@@ -339,7 +340,8 @@ export class Balance {
 
   /** Splits the spans of overage at the `time` of a dated change. @param usedSince - the usage with this timestamp or a later one. */
   splitOverage(time: number, usedSince: () => bigint): void {
-    const [overages, { beforeReset }] = [this.#debtSpans(), this.#ledger];
+    const overages = this.#debtSpans();
+    const { beforeReset } = this.#ledger;
     if (![...overages, ...(beforeReset?.overages ?? [])].some((overage) => spansTime(overage, time))) return;
     const used = usedSince();
     const ledger = this.#open.edit();
@@ -392,7 +394,8 @@ export class Balance {
   describeSpending(): Spending | undefined {
     const { granted, spilledGranted, carried } = this;
     if (granted === 0n) return undefined;
-    const [history, { from, until }] = [this.#history, this.#period];
+    const history = this.#history;
+    const { from, until } = this.#period;
     const [ownEnd, spilledEnd] = findHorizons(history, this.#period);
     return {
       until,
@@ -429,7 +432,8 @@ export class Balance {
   /** Turns a part of the latest draw into included usage and overage. Returns the new overage. */
   takeBackDraw({ first, last, amount, covered, isBeforeReset }: RebilledUsage): bigint {
     if (amount === 0n) return 0n;
-    const [ledger, unpaid] = [this.#open.edit(), amount - covered];
+    const ledger = this.#open.edit();
+    const unpaid = amount - covered;
     popDraw(this.#open, amount);
     if (isBeforeReset) ledger.resetOverage += unpaid;
     else if (unpaid > 0n)
@@ -597,7 +601,8 @@ export class Balance {
 
   /** Like {@link #coverOverages}, by the rules of cluster version 6. */
   #coverUndatedOverage(): void {
-    const [ledger, history] = [this.#ledger, this.#history];
+    const ledger = this.#ledger;
+    const history = this.#history;
     const until = Math.min(this.#period.until, history.view.time + 1);
     const since = Math.min(ledger.updatedAt, until - 1);
     // In the last instant of a period that `newPeriod` has ended, `#allowance` is already the next period's allowance.
@@ -612,7 +617,8 @@ export class Balance {
     const needsLedger = this.#period.hasLedger || this.#period.paidFrom !== undefined;
     const ledger = needsLedger ? this.#open.edit() : this.#open.adjust();
     // If usage has spilled, a refund that is dated before the period's end leaves the overage and the draws of the spilled usage.
-    const [overages, { until }] = [this.#datesOverage ? this.#debtSpans() : [], this.#period];
+    const overages = this.#datesOverage ? this.#debtSpans() : [];
+    const { until } = this.#period;
     const isOwn = usedAt < until && amount <= this.#recorded - this.spilledOverage - this.spilledGranted;
     const kept = overages.filter(({ last }) => isOwn && last >= until);
     const overage = lesser(amount, ledger.overage - sumOverages(kept));

@@ -18,8 +18,10 @@ export function draw(
   grants: readonly Grant[],
   amounts: NoticeAmounts,
 ): bigint {
-  const [ledger, { time }] = [open.edit(), open.history.view];
-  let [unpaid, hasSpentLiveGrant] = [amount, false];
+  const ledger = open.edit();
+  const { time } = open.history.view;
+  let unpaid = amount;
+  let hasSpentLiveGrant = false;
   for (const grant of grants) {
     const drawn = lesser(unpaid, grant.left);
     if (drawn === 0n) break;
@@ -39,7 +41,8 @@ export function draw(
 /** Undoes the latest draws first. */
 export function undoDraws(open: OpenLedger, amount: bigint): void {
   if (amount === 0n) return;
-  const [ledger, isBounded] = [open.edit(), open.history.view.behavior.limitsRefundedDraws];
+  const ledger = open.edit();
+  const isBounded = open.history.view.behavior.limitsRefundedDraws;
   let rest = amount;
   ledger.granted -= rest;
   for (let undone = 0; ledger.lastDraw !== undefined && rest > 0n; undone++) {
@@ -48,7 +51,8 @@ export function undoDraws(open: OpenLedger, amount: bigint): void {
       break;
     }
     const last = ledger.lastDraw;
-    const [returned, grant] = [lesser(rest, last.amount), open.account.grant(last.id)];
+    const returned = lesser(rest, last.amount);
+    const grant = open.account.grant(last.id);
     if (grant !== undefined) open.account.putGrant({ ...grant, left: grant.left + returned });
     rest -= returned;
     popDraw(open, returned);

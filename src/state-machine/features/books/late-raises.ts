@@ -31,7 +31,8 @@ export function prepareCreditReturn(
   since: number,
 ): () => void {
   const { workingSet, totals } = transaction;
-  const [state, times] = [new EntryState(transaction), [since, totals.time]];
+  const state = new EntryState(transaction);
+  const times = [since, totals.time];
   const listOpen = () =>
     policies.flatMap((name) => {
       const policy = workingSet.rows(RULES).policy(name);
@@ -52,7 +53,8 @@ export function prepareCreditReturn(
     reader.resetLimit();
     for (const { owner, period, key } of listOpen()) {
       const balance = openBalance(workingSet, state, owner, period);
-      const [before, after] = [earlier.get(key), balance.describeSpending()];
+      const before = earlier.get(key);
+      const after = balance.describeSpending();
       if (!before || !after || formatAllowances(before) === formatAllowances(after)) continue;
       const firstChange = Math.min(
         ...[before, after].map(({ own, until }) => Math.min(own[1]?.since ?? until, until)),
@@ -91,7 +93,8 @@ function divide(spending: Spending, events: readonly Usage[], since: number): Di
   const { until, recorded, offset, granted, spilledGranted, resetGranted } = spending;
   const hasSpilled = ({ at, time }: Usage): boolean => Math.min(at, time) >= until;
   const ownUsage = events.reduce((rest, event) => (hasSpilled(event) ? rest - event.by : rest), recorded);
-  let [needed, lowerDraws] = [0n, 0n];
+  let needed = 0n;
+  let lowerDraws = 0n;
   const parts = PARTS.flatMap(({ isSpilled, isBeforeReset }) => {
     const allowances = isSpilled ? spending.spilled : spending.own;
     if (allowances[0] === undefined) return [];
@@ -120,7 +123,8 @@ function divide(spending: Spending, events: readonly Usage[], since: number): Di
 
 /** The usage that was recorded before each of these ascending times. Usage without a known event counts as the earliest. */
 function rewind(total: bigint, events: readonly Usage[], times: readonly number[]): bigint[] {
-  let [used, next] = [total, 0];
+  let used = total;
+  let next = 0;
   const newestFirst = times.toReversed().map((time) => {
     for (let event = events[next]; event && event.time >= time; event = events[++next]) used -= event.by;
     return used;
@@ -141,7 +145,8 @@ function replay(
   creditBefore: (time: number) => bigint,
 ): bigint {
   const ends = allowances.map((_, step) => allowances[step + 1]?.since ?? Number.POSITIVE_INFINITY);
-  let [included, spent] = [0n, 0n];
+  let included = 0n;
+  let spent = 0n;
   for (const [step, used] of usedBefore(ends).entries()) {
     included = lesser(used, greater(included, lesser((allowances[step]?.max ?? 0n) - carried, used - spent)));
     spent = greater(0n, lesser(used - included, creditBefore(ends[step] ?? 0)));

@@ -171,7 +171,8 @@ export function fitPeriods(
   { from, until }: ResolvedAnchor,
 ): void {
   const { workingSet, totals } = transaction;
-  const [rows, { closings, settings }] = [workingSet.rows(PERIODS), owner.policy];
+  const rows = workingSet.rows(PERIODS);
+  const { closings, settings } = owner.policy;
   for (const end of [from, until]) endPeriodAt(transaction, owner, end);
   for (const period of rows.near(owner, from)) {
     const isOpen = closingTime(closings, period.nominalUntil) > totals.time;
@@ -189,7 +190,8 @@ export function fitPeriods(
   if (last === undefined || last.until >= until || last.isInferred) return;
   const outlastsEnd = last.expiresAt === undefined || last.expiresAt >= until + (settings.keepMs ?? 0);
   if (!outlastsEnd || closingTime(closings, last.nominalUntil) <= totals.time) return;
-  const [nominalUntil, searchUntil] = [Math.max(last.nominalUntil, until), Math.max(last.searchUntil, until)];
+  const nominalUntil = Math.max(last.nominalUntil, until);
+  const searchUntil = Math.max(last.searchUntil, until);
   rows.put(totals, owner, { ...last, until, nominalUntil, searchUntil });
 }
 
@@ -213,7 +215,8 @@ const ROWS_REMOVED = 16;
 /** @param timer - a timer that is due, and has been removed. */
 export function expirePeriod(transaction: Transaction, timer: Pick<LimitState, "key">): void {
   const { workingSet, totals, writeSet } = transaction;
-  const [rules, rows] = [workingSet.rows(RULES), workingSet.rows(PERIODS)];
+  const rules = workingSet.rows(RULES);
+  const rows = workingSet.rows(PERIODS);
   const set = timer.key.slice(PERIOD_TIMER.length);
   const [policyName = "", lineage, subject = "", name = ""] = set.split(":");
   const policy = rules.lineage(policyName, Number(lineage));
@@ -255,7 +258,8 @@ export function expirePeriodNow(transaction: Transaction, owner: PolicySubject, 
 
 /** Removes a period with its timer, and with the account's copy of its ledger. The caller removes its counter and its set. */
 export function removePeriod(transaction: Transaction, owner: PolicySubject, period: StoredPeriod): void {
-  const [{ totals }, rows] = [transaction, transaction.workingSet.rows(PERIODS)];
+  const { totals } = transaction;
+  const rows = transaction.workingSet.rows(PERIODS);
   setTimer(transaction, owner, period.name, 0);
   rows.remove(totals, owner, period);
   const account = period.hasLedger ? new OpenAccount(rows, owner) : undefined;

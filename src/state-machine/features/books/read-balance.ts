@@ -88,10 +88,8 @@ function isSharing({ time }: BalanceView, { owner }: LimitHistory, period: PaidP
 }
 
 function sumFragments(view: BalanceView, limits: LimitHistory, own: PaidPeriod, paidFrom: number): Fragments {
-  const [{ owner }, sums] = [
-    limits,
-    { included: 0n, debt: 0n, granted: 0n, held: 0n, notified: [] as string[], isComplete: true },
-  ];
+  const { owner } = limits;
+  const sums = { included: 0n, debt: 0n, granted: 0n, held: 0n, notified: [] as string[], isComplete: true };
   for (const other of view.periods.near(owner, paidFrom)) {
     const isFragment = other.paidFrom === paidFrom;
     if (other.name === own.name || !(isFragment || (other.until === paidFrom && other.hasLedger))) continue;
@@ -122,7 +120,8 @@ function readFragment(
   period: PaidPeriod,
   { recorded, sharing }: { readonly recorded?: bigint | undefined; readonly sharing?: Sharing | undefined },
 ): Balance {
-  const [history, key] = [limits.forPeriod(period), periodKey(limits.owner, period.name)];
+  const history = limits.forPeriod(period);
+  const key = periodKey(limits.owner, period.name);
   const { value = 0n, held = 0n } = view.counter(key) ?? {};
   return Balance.read(history, period, {
     max: history.maxBefore(period.until),

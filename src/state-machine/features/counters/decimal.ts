@@ -25,7 +25,8 @@ export function parseDecimal(text: string): bigint | undefined {
 /** Prints no exponent and no trailing zeros. Returns undefined for a number that `parseDecimal` would refuse. */
 export function formatDecimal(units: bigint): string | undefined {
   const digits = `${units < 0n ? -units : units}`.padStart(PLACES + 1, "0");
-  const [whole, fraction] = [digits.slice(0, -PLACES), digits.slice(-PLACES).replace(/0+$/, "")];
+  const whole = digits.slice(0, -PLACES);
+  const fraction = digits.slice(-PLACES).replace(/0+$/, "");
   if (whole.length > WHOLE_DIGITS_MAX) return undefined;
   return `${units < 0n ? "-" : ""}${whole}${fraction === "" ? "" : "."}${fraction}`;
 }

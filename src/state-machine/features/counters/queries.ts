@@ -232,7 +232,9 @@ export function pageOfHolds(
 ): HoldsPage {
   const listed: ListedHold[] = [];
   const byTime = withExpiries && new Map<number, bigint>();
-  let [held, count, more] = [0n, 0, false];
+  let held = 0n;
+  let count = 0;
+  let more = false;
   // The holds of an expired counter stay in the table until the counter is removed.
   for (const { hold, at } of row === undefined ? [] : holds) {
     if (hold === undefined) continue;

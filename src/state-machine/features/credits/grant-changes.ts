@@ -75,7 +75,8 @@ function findOwner(
   operation: PutGrant,
   { time, behavior }: Pick<BalanceView, "time" | "behavior">,
 ): PolicySubject | CommandRefusal {
-  const [policy, { subject }] = [workingSet.rows(RULES).policy(operation.policy), operation];
+  const policy = workingSet.rows(RULES).policy(operation.policy);
+  const { subject } = operation;
   if (policy === undefined) return NO_POLICY;
   if (isSubjectOutdated(policy.settings, operation)) return POLICY_CHANGED;
   if (policy.settings.unit === undefined)
@@ -162,7 +163,8 @@ export function changeGrant(transaction: Transaction, operation: PutGrant): Gran
 
 /** The open periods that have ended, but can have usage of a paid period that was running at `since` or later, oldest first. */
 function listEndedSince(state: EntryState, owner: PolicySubject, since: number): StoredPeriod[] {
-  const [{ time }, stepMs] = [state, longestPeriodMs(owner.policy)];
+  const { time } = state;
+  const stepMs = longestPeriodMs(owner.policy);
   if (since === time) return listEndedFragments(state, new LimitHistory(state, owner, undefined));
   const length = Math.min(Math.ceil((time - since) / stepMs), DATED_PERIODS_MAX);
   const times = Array.from({ length }, (_, step) => since + step * stepMs);
@@ -183,7 +185,8 @@ function addGrant(
   grant: Grant,
 ): Grant {
   const { workingSet, totals } = transaction;
-  const [rules, { time }] = [workingSet.rows(RULES), state];
+  const rules = workingSet.rows(RULES);
+  const { time } = state;
   const policy = { ...withPast(before, time), hasGrants: true };
   if (!before.hasGrants) rules.putPolicy(totals, policy.name, policy);
   totals.ruleChanges = grant.serial;

@@ -20,15 +20,18 @@ export interface Rebilling extends Rebilled {
 
 /** Changes nothing. Returns the reason if the draws cannot be taken back. */
 export function planRebilling(view: BalanceView, limits: LimitHistory, grant: Grant): Rebilling | string {
-  const [{ time }, { owner }] = [view, limits];
+  const { time } = view;
+  const { owner } = limits;
   const account = new OpenAccount(view.periods, owner);
   const running = view.periods.near(owner, time).findLast(({ from, until }) => from <= time && time < until);
   const periods = new Map<StoredPeriod, RebilledUsage[]>();
-  let [total, included] = [0n, 0n];
+  let total = 0n;
+  let included = 0n;
   for (const period of [...listEndedFragments(view, limits), running]) {
     if (!period?.hasLedger) continue;
     const { name, from, until, paidUntil = 0 } = period;
-    const [balance, ledger] = [readBalance(view, limits, period), account.readLedger(name)];
+    const balance = readBalance(view, limits, period);
+    const ledger = account.readLedger(name);
     const granted =
       Math.max(until, paidUntil) > time ? balance.granted : lesser(balance.granted, balance.spilledGranted);
     if (hasEarlierDraw(account, ledger, grant, granted)) return "Another grant has paid since this one.";

@@ -25,8 +25,10 @@ import { ERASED_ITEMS_MAX, type Erase, EraseStep, type StepResult } from "./step
 
 const TAG = 43;
 /** Upper bounds for the encoded size, apart from the subject and the texts of the items. */
-const [FIXED_BYTES, ITEM_BYTES] = [128, 9];
-const [TEXTS, SERIALS] = [list(TEXT), list(COUNT)];
+const FIXED_BYTES = 128;
+const ITEM_BYTES = 9;
+const TEXTS = list(TEXT);
+const SERIALS = list(COUNT);
 
 /** A subject spans all policies, so the caller needs both permissions for all keys. */
 export const ERASE_NEEDS: readonly Access<never>[] = [

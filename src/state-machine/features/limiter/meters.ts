@@ -198,7 +198,8 @@ export class Bucket extends RateMeter implements Meter {
   }
 
   store(writer: LimitWriter): void {
-    const [used, rest] = [this.#level / this.#unit, this.#level % this.#unit];
+    const used = this.#level / this.#unit;
+    const rest = this.#level % this.#unit;
     writer.putState({ key: this.key, since: this.#time, used, rest, rate: this.#rate, at: this.resetAt });
   }
 
@@ -375,7 +376,8 @@ export class CounterMeter implements Meter {
     if (event === undefined || until === undefined) return undefined;
     if (event.state === "free") return event.hasPeriod && event.closesAt > this.#time ? NOT_HELD : undefined;
     if (event.hold?.hold === undefined) return undefined;
-    const [{ id, by }, latest] = [event.hold.hold, Math.max(event.hold.at, until)];
+    const { id, by } = event.hold.hold;
+    const latest = Math.max(event.hold.at, until);
     return { store: (writer) => writer.putHold(this.key, { id, until: latest }, by) };
   }
 

@@ -92,7 +92,8 @@ export class QuotaMeter extends CounterMeter {
   }
 
   #extra(room: bigint, isLate: boolean): bigint {
-    const [balance, { history, period }] = [this.#balance, this.#quota];
+    const balance = this.#balance;
+    const { history, period } = this.#quota;
     let credit = balance.credit(this.#checkedAt);
     const usesGrants = credit > 0n || balance.granted > 0n;
     if (!usesGrants && this.#maxOverage === 0n && !isLate) return 0n;

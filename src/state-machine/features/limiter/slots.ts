@@ -73,7 +73,9 @@ export class SlotMeter implements Meter {
   }
 
   take(call: Call): CommandRefusal | undefined {
-    const [{ time }, { cost }, { hold }] = [this.#view, call.limit, call.check];
+    const { time } = this.#view;
+    const { cost } = call.limit;
+    const { hold } = call.check;
     if (endsCall(call)) this.#renew(time);
     else if (cost > 0n) {
       if (!isInt64(this.used + cost)) return overflow(this.used, cost);

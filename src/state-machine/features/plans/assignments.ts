@@ -173,7 +173,8 @@ function decideChange(
   const { operation, before } = given;
   const plans = workingSet.rows(PLANS);
   const { subject, patch, newPeriod, asOf, policies } = operation;
-  const [now, since] = [stamp.since, findSince(operation, stamp.since)];
+  const now = stamp.since;
+  const since = findSince(operation, stamp.since);
   const { calendarsFollowPlans, datesAssignments, sharesAllowances } = behavior;
   const named = [before, patch].flatMap(listPlans).map((name) => plans.plan(name));
   const replaced = since < now ? new PlanHistory(workingSet, subject).plansSince(since) : [];
@@ -422,11 +423,9 @@ function endPeriods(
   const due = isOutdated || after.next !== undefined ? undefined : described.next;
   let isCut = false;
   const ends = reached.flatMap((policy) => {
-    const [owner, anchor, isAligned] = [
-      { policy, subject },
-      findAnchor(operation, policy.name),
-      aligned.includes(policy.name),
-    ];
+    const owner = { policy, subject };
+    const anchor = findAnchor(operation, policy.name);
+    const isAligned = aligned.includes(policy.name);
     if (due?.newPeriod && operation.asOf !== undefined)
       isCut = endPeriodAt(transaction, owner, due.from) || isCut;
     if (operation.asOf === undefined) {
@@ -467,10 +466,8 @@ export function storeScheduledChange(
   if (next === undefined || next.from > stamp.since) return;
   const after = assignmentAt(stored, stamp.since);
   if (behavior.calendarsFollowPlans) {
-    const [reached, earlier] = [
-      listAnchored(workingSet, [next.plan ?? stored.plan]),
-      listAnchored(workingSet, [stored.plan]),
-    ];
+    const reached = listAnchored(workingSet, [next.plan ?? stored.plan]);
+    const earlier = listAnchored(workingSet, [stored.plan]);
     const move = { subject, after, patch: { anchor: next.anchor }, reached, aligned: [], earlier };
     const scheduledAt = behavior.toleratesLateTimers ? next.from : undefined;
     // A timer has no caller to refuse, so a policy in which the subject has reached `CALENDARS_MAX` keeps its calendar.

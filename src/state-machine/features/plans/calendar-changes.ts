@@ -40,7 +40,8 @@ export function listAligned(
   anchors: readonly ResolvedAnchor[],
   at: RulesTime,
 ): string[] {
-  const [rules, plans] = [workingSet.rows(RULES), workingSet.rows(PLANS)];
+  const rules = workingSet.rows(RULES);
+  const plans = workingSet.rows(PLANS);
   return anchors.flatMap(({ policy: name, alignedWith }) => {
     const policy = rules.policy(name);
     return policy &&
@@ -72,7 +73,8 @@ export function decideCalendars(
   { subject, after, patch, reached, aligned, earlier }: CalendarMove,
   scheduledAt?: number,
 ): Decided<RuleResult>[] {
-  const [rules, plans] = [workingSet.rows(RULES), workingSet.rows(PLANS)];
+  const rules = workingSet.rows(RULES);
+  const plans = workingSet.rows(PLANS);
   const hasPatch = patch.anchor !== undefined || patch.zone !== undefined;
   return [...new Set([...reached, ...(earlier ?? [])])].flatMap((policy) => {
     const override = findOverride(rules, plans, { policy, subject });
@@ -119,7 +121,8 @@ export function unscheduleCalendars(
   { subject, before, after }: Pick<CalendarMove, "subject" | "after"> & { readonly before: Assignment },
 ): void {
   const { workingSet, totals } = transaction;
-  const [rules, kept] = [workingSet.rows(RULES), listScheduled(workingSet, after)];
+  const rules = workingSet.rows(RULES);
+  const kept = listScheduled(workingSet, after);
   for (const policy of listScheduled(workingSet, before)) {
     const owner = { policy, subject };
     resumePeriod(transaction, owner, before.next?.from ?? 0);

@@ -107,7 +107,8 @@ export function decideOverride(
   operation: OverrideChange,
 ): Decided<RuleResult> {
   const { subject, newPeriod, resolved } = operation;
-  const [rules, owner] = [workingSet.rows(RULES), { policy, subject }];
+  const rules = workingSet.rows(RULES);
+  const owner = { policy, subject };
   const before = override?.settings;
   const { overrides } = policy;
   if (newPeriod !== undefined && newPeriod <= (override?.newPeriod ?? -1))

@@ -48,7 +48,8 @@ export function decidePlan(
   stamp: Stamp,
   { name, limits, policies }: PutPlan,
 ): Decided<PlanResult> {
-  const [plans, rules] = [workingSet.rows(PLANS), workingSet.rows(RULES)];
+  const plans = workingSet.rows(PLANS);
+  const rules = workingSet.rows(RULES);
   const { id = stamp.serial, limits: before, subjects = 0 } = plans.plan(name) ?? {};
   const concerned = listPolicies(before, limits);
   if (concerned.some((policy) => !policies.includes(policy))) return POLICY_CHANGED;
@@ -67,7 +68,8 @@ export function decidePlan(
     const { totals } = transaction;
     for (const policyName of concerned) {
       const policy = defined(rules.policy(policyName), "plans: the policies of a plan exist");
-      const [old, current] = [before?.get(policyName), limits?.get(policyName)];
+      const old = before?.get(policyName);
+      const current = limits?.get(policyName);
       const movesCalendars =
         (old === undefined || current === undefined) &&
         subjects > 0 &&

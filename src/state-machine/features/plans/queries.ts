@@ -59,7 +59,8 @@ export function previewPlanChange(
 }
 
 export function readPlans(workingSet: WorkingSet, query: Query<"plans">, time: number): Answer<"plans"> {
-  const [rows, { kind, names, subject, since }] = [workingSet.rows(PLANS), query];
+  const rows = workingSet.rows(PLANS);
+  const { kind, names, subject, since } = query;
   const assignment = subject === undefined ? {} : assignmentAt(rows.assignment(subject), time);
   const earlier =
     subject === undefined || since === undefined

@@ -63,7 +63,8 @@ function positionId(position: number): string {
 function encodeEvent({ at, label, record }: EventState): wire.Wire {
   if (record === undefined) return label === undefined ? [at] : [at, [wire.wireString(label)]];
   const { position, by, requested, time, value, held, revision, reserved } = record;
-  const [amounts, result] = [[by, requested].map(wire.wireInt64), [value, held].map(wire.wireInt64)];
+  const amounts = [by, requested].map(wire.wireInt64);
+  const result = [value, held].map(wire.wireInt64);
   const tail = reserved === undefined ? [] : [wire.wireInt64(reserved)];
   return [at, position, ...amounts, time, ...result, revision, ...tail];
 }

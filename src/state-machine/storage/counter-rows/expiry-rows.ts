@@ -174,7 +174,7 @@ export class ExpiryRows {
     const found = [...changed].flatMap((id) =>
       compareKeys(id, start) > 0 ? (this.hold(set, id) ?? []) : [],
     );
-    for (let [from, wanted] = [start, limit]; wanted > 0;) {
+    for (let from = start, wanted = limit; wanted > 0;) {
       const page = this.#stored.range(BY_MEMBER, [set, from], Math.max(limit, HOLDS_PAGE_MIN));
       const current = page.filter((row) => !changed.has(expiryMember(row)));
       found.push(...current);

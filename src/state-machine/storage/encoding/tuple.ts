@@ -35,7 +35,8 @@ export function tuple<Row>(
       return absent === "null" ? values : wire.wireTuple(values);
     },
     decode(value) {
-      const [values, row] = [wire.decodeArray(value), {} as Record<keyof Row, unknown>];
+      const values = wire.decodeArray(value);
+      const row = {} as Record<keyof Row, unknown>;
       for (let at = 0; at < names.length; at++) row[names[at] as keyof Row] = codecs[at]?.decode(values[at]);
       return row as Row;
     },

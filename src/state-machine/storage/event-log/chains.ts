@@ -133,7 +133,8 @@ export function searchChain(
   readLinks: (serial: number) => readonly number[],
   matches: (serial: number, ordinal: number) => boolean,
 ): number | undefined {
-  let [links, ordinal]: [readonly number[], number] = [chain.links, chain.length + 1];
+  let links: readonly number[] = chain.links;
+  let ordinal: number = chain.length + 1;
   const ordinalAt = (level: number): number => ordinal - 1 - ((ordinal - 1) % FAN_OUT ** level);
   for (let found: number | undefined; ;) {
     const level = links.findLastIndex((serial, at) => matches(serial, ordinalAt(at)));

@@ -60,7 +60,8 @@ export class DeadChainRows {
   }
 
   beginFlush(): MapChanges {
-    const [deleted, values]: [number[], number[]] = [[], []];
+    const deleted: number[] = [];
+    const values: number[] = [];
     for (const { row, isDeleted } of this.queue.beginFlush()) {
       if (isDeleted) deleted.push(row.first);
       else values.push(row.first, 0 - row.last, DEAD_CHAINS.hash(row));

@@ -159,7 +159,8 @@ export class PeriodRows extends PackedRows {
   }
 
   #write(totals: Digest, owner: PolicySubject, slot: Slot, fields: wire.Wire): void {
-    const [set, id] = [lineageSet(owner.policy), rowId(owner.subject, slot)];
+    const set = lineageSet(owner.policy);
+    const id = rowId(owner.subject, slot);
     if (this.#row(owner, slot) === undefined && fields !== undefined) this.insert(totals, set, id, fields);
     else this.replace(totals, set, id, fields);
     this.#cache.put(readPast(owner.policy).lineage, owner.subject, slot, this.get(set, id)?.[0]);

@@ -99,7 +99,8 @@ export class Series {
   }
 
   countBefore(time: number): number {
-    let [low, high] = [0, this.length];
+    let low = 0;
+    let high = this.length;
     while (low < high) {
       const middle = Math.ceil((low + high) / 2);
       if ((this.read(middle)?.since ?? time) < time) low = middle;

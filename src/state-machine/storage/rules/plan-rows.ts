@@ -25,7 +25,8 @@ export const PLANS: PackedTable<PlanRows> = packedTable(
   5,
 );
 
-const [PLAN_SET, SUBJECT_SET] = ["plans", "subjects"];
+const PLAN_SET = "plans";
+const SUBJECT_SET = "subjects";
 /** Begins the ID of an assignment, because a subject can be empty and an ID cannot. */
 const SUBJECT_MARK = ":";
 

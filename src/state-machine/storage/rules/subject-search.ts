@@ -60,7 +60,8 @@ export function subjectRanges(
 ): SubjectRange[] {
   const planned = new Map<string, Set<string>>();
   const ranges = policies.flatMap((policy) => {
-    const [prefix, set] = [`${policy.name}:`, lineageSet(policy)];
+    const prefix = `${policy.name}:`;
+    const set = lineageSet(policy);
     const own = prefixes.some((one) => prefix.startsWith(one))
       ? [prefix]
       : prefixes.filter((one) => one.startsWith(prefix));
@@ -85,7 +86,8 @@ export function searchSubjects(
   { kind, text, ranges, limit, examinedMax }: SubjectSearch,
   source: SubjectKeys,
 ): FoundSubjects {
-  const [matches, found] = [subjectMatcher(text), new Set<string>()];
+  const matches = subjectMatcher(text);
+  const found = new Set<string>();
   let examined = 0;
   for (const beginning of new Set([`${text}:`, text, ""]))
     for (const range of ranges)

@@ -276,8 +276,9 @@ export class KeyedRows<Values extends AnyValues> {
     limit: number,
   ): KeyedRow<Values>[] {
     const found = new Map(added.map((row) => [row.id, row]));
-    let [after, lastFound] = [start, start];
-    for (let [wanted, length] = [limit, limit]; wanted > 0; length = Math.min(2 * length, PAGE_IDS)) {
+    let after = start;
+    let lastFound = start;
+    for (let wanted = limit, length = limit; wanted > 0; length = Math.min(2 * length, PAGE_IDS)) {
       const page = this.#stored.range(this.#byId, [set, after], length);
       for (const { id, values } of page) {
         const latest = this.#unflushed(set, id);

@@ -116,7 +116,8 @@ export class MapRows<Row> {
   beginFlush(): MapChanges {
     [this.#flushing, this.#flushingBytes] = [this.#dirty, this.#dirtyBytes];
     [this.#dirty, this.#dirtyBytes] = [[], 0];
-    const [deleted, values]: [Key[], ColumnValue[]] = [[], []];
+    const deleted: Key[] = [];
+    const values: ColumnValue[] = [];
     for (const cached of this.#flushing) {
       const { key, row } = cached;
       cached.isDirty = false;

@@ -27,8 +27,10 @@ export class PackedMap {
 
   /** Returns the position of a key. A new key is added with the value 0. */
   open(key: string): number {
-    const [index, position] = [this.#index, this.#length + VALUE_BYTES];
-    const [hash, end] = [index.hash(key), this.#writeKey(key, position)];
+    const index = this.#index;
+    const position = this.#length + VALUE_BYTES;
+    const hash = index.hash(key);
+    const end = this.#writeKey(key, position);
     for (let bucket = index.next(hash, -1); bucket >= 0; bucket = index.next(hash, bucket))
       if (this.#areEqual(index.value(bucket), position)) return index.value(bucket);
     index.add(hash, position);

@@ -46,7 +46,8 @@ export class CounterCursor {
 
   /** The rows lack `held`, because nothing else may be read from the disk until the iteration has ended. */
   *rowsAfter(after: string | undefined): Generator<CounterRow> {
-    const [created, { prefix, withSmall = false }] = [this.#created, this.#range];
+    const created = this.#created;
+    const { prefix, withSmall = false } = this.#range;
     let at = after === undefined ? 0 : created.findLastIndex(({ key }) => compareKeys(key, after) <= 0) + 1;
     for (const stored of this.#stored.counters(prefix, after, withSmall)) {
       if (this.last !== undefined && compareKeys(stored.key, this.last) > 0) break;

@@ -18,7 +18,8 @@ export const LIMIT_STATES: Table<LimitState, StateChanges, LimitStateRows> = {
   hasBigints: true,
   count: ({ limitStates = 0 }) => limitStates,
   decode([key, start, used, rest, rate, time]) {
-    const [since, at] = [decodeInteger(start), decodeInteger(time)];
+    const since = decodeInteger(start);
+    const at = decodeInteger(time);
     const isValid =
       typeof key === "string" &&
       typeof used === "bigint" &&

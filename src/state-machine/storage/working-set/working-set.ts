@@ -198,7 +198,8 @@ export class WorkingSet {
 
   /** When the first counter or hold expires, or 0. */
   get nextExpiry(): number {
-    const [stored, held] = [this.expiryRows.first()?.at, this.newHolds.nextExpiry];
+    const stored = this.expiryRows.first()?.at;
+    const held = this.newHolds.nextExpiry;
     return held === undefined ? (stored ?? 0) : Math.min(stored ?? held, held);
   }
 

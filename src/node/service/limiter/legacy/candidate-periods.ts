@@ -12,7 +12,8 @@ export function resolvePeriods(
 ): ResolvedPeriods {
   const calendars = isEvent ? all.filter(({ since }, at) => at === 0 || since <= time) : all;
   const candidates: CandidatePeriod[] = [];
-  let [from, until] = [0, Number.POSITIVE_INFINITY];
+  let from = 0;
+  let until = Number.POSITIVE_INFINITY;
   for (const [at, { per, serial: calendar }] of calendars.entries()) {
     const period = periodAt(per, time);
     const replacedAt = calendars[at + 1]?.since;

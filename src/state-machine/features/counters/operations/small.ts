@@ -289,7 +289,8 @@ export const ADD_TO_FIELD: ChangeDefinition<AddToField> = defineSmall({
 });
 
 function addDecimals(text: string, by: string, notNumber: CommandRefusal): string | CommandRefusal {
-  const [before, amount] = [parseDecimal(text), parseDecimal(by)];
+  const before = parseDecimal(text);
+  const amount = parseDecimal(by);
   if (before === undefined) return notNumber;
   if (amount === undefined) return SMALL_REFUSALS.badIncrement;
   return formatDecimal(before + amount) ?? SMALL_REFUSALS.floatOverflow;

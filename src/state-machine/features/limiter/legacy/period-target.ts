@@ -81,7 +81,8 @@ function periodTarget(
   }
   if (chosen !== undefined) return { key: chosen.key, period: chosen.period };
   const key = latest.mayCollide && view.counter(plain) !== undefined ? numberedKey(base, latest) : plain;
-  const [used, at] = [BigInt(latest.calendar), latest.until + keepMs];
+  const used = BigInt(latest.calendar);
+  const at = latest.until + keepMs;
   const rest = BigInt(latest.until);
   return { key, period: latest, claim: { key: stateKey(key, "claim"), since: time, used, rest, at } };
 }
