@@ -41,8 +41,8 @@ export const FORMATS = {
 
 /** A leader puts about this many increments into an entry when 64 clients wait for it. */
 const ENTRY_INCREMENTS = 50;
-/** The budget for background work that a leader gives an entry while nothing is due. */
-const BUDGET = 100;
+/** The work limit for background work that a leader gives an entry while nothing is due. */
+const WORK_LIMIT = 100;
 const START_TIME = 1_800_000_000_000;
 const TTL_MS = 30 * 86_400_000;
 const HOLD_MS = 900_000;
@@ -121,7 +121,7 @@ export class IncrementLog {
     const id = { index: index(++this.#index), term: term(1) };
     const time = START_TIME + this.#index * elapsed;
     const format = FORMATS[this.#kind];
-    const head = format < 7 ? { format, elapsed, time } : { format, elapsed, time, budget: BUDGET };
+    const head = format < 7 ? { format, elapsed, time } : { format, elapsed, time, workLimit: WORK_LIMIT };
     const data = new Uint8Array(encodePayload({ ...head, items }));
     const body = { kind: "command", data, crc: crc32c(data) } as const;
     this.#chain = chainHash(this.#chain, id, body);

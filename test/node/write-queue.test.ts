@@ -21,7 +21,7 @@ function proposed(): { readonly queue: WriteQueue; readonly id: number } {
       elapsedMs: 0,
       bytesMax: 1_000,
       time: 1,
-      budget: 1,
+      workLimit: 1,
       clusterVersion: NEWEST_VERSION,
     }).id,
   };

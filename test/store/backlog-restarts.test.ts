@@ -104,26 +104,26 @@ function overrideHolds(time: number): Payload[] {
     Array.from({ length }, (_, at) =>
       item(add(key, -1n, { once: `cart-${at}`, expiry: { at: time + 1, holds: true } })),
     );
-  const head = { format: NEWEST_FORMAT, elapsed: 0, budget: 0 };
+  const head = { format: NEWEST_FORMAT, elapsed: 0, workLimit: 0 };
   return [
     { ...head, time, items: [...holds("filler", LIMITS.expiredRemoved), ...holds("shelf", 12)] },
     { ...head, time: time + 1, items: [item(set("shelf", 50n))] },
   ];
 }
 
-/** A history whose budgets are too small for its due rows, followed by entries that work the backlog off. */
+/** A history whose work limits are too small for its due rows, followed by entries that work the backlog off. */
 function* starvedHistory(seed: number, prng: Prng, table: MemoryTable): Generator<Payload> {
   // The thousand holds take as long as the rest of a history.
   let untilOverride = seed % 4 === 1 ? prng.between(0, 20) : -1;
   for (const { script, ...payload } of mixedHistory(seed, table)) {
-    yield { ...payload, elapsed: payload.elapsed * ELAPSED_FACTOR, budget: prng.pick([0, 0, 0, 1, 100]) };
+    yield { ...payload, elapsed: payload.elapsed * ELAPSED_FACTOR, workLimit: prng.pick([0, 0, 0, 1, 100]) };
     if (untilOverride-- === 0) yield* overrideHolds(table.totals().time);
   }
   const time = table.totals().time + NOTICE_KEPT_MS;
   const head = { format: NEWEST_FORMAT, time, items: [] };
-  yield { ...head, elapsed: LIMITS.windowMs + 1, budget: 0 };
-  for (let budget = 1; findBackground(table, LIMITS).backlog !== undefined; budget *= 4)
-    yield { ...head, elapsed: 0, budget };
+  yield { ...head, elapsed: LIMITS.windowMs + 1, workLimit: 0 };
+  for (let workLimit = 1; findBackground(table, LIMITS).backlog !== undefined; workLimit *= 4)
+    yield { ...head, elapsed: 0, workLimit };
 }
 
 /** @param covered - the pairs of an interruption and a kind of due rows so far. A new pair is never skipped. */

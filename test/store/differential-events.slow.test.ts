@@ -37,7 +37,7 @@ import { planHistory } from "../state-machine/generators/plan-commands.ts";
 import { rebillHistory } from "../state-machine/generators/rebill-commands.ts";
 import { smallOperation } from "../state-machine/generators/small-commands.ts";
 import { MemoryTable } from "../state-machine/kits/memory-table.ts";
-import { withBudgets } from "../state-machine/model/expiry-trace.ts";
+import { withWorkLimits } from "../state-machine/model/expiry-trace.ts";
 import { requires } from "../support/capability.ts";
 import { rangeEnds, slowCases } from "../support/cases.ts";
 import { expectEqual } from "../support/equal.ts";
@@ -290,7 +290,7 @@ describe.each(rangeEnds(releasesSince(RELEASE_0_7)))(
         const format = payloadFormat(clusterVersion);
         for (let seed = 1; seed <= slowCases(12); seed++) {
           const upgradeAt = 10 * (seed % 3);
-          const history = withBudgets(makeHistory(seed, upgradeAt), seed, upgradeAt);
+          const history = withWorkLimits(makeHistory(seed, upgradeAt), seed, upgradeAt);
           expectAgreement(
             release,
             seed,

@@ -27,10 +27,10 @@ class Eraser {
     this.#last = defined(store.recovered.entries.at(-1), "test: the log has entries");
   }
 
-  /** The entry's budget suffices for all background work. */
+  /** The entry's work limit suffices for all background work. */
   async commit(items: readonly Item[], time: number = START_MS): Promise<PackedApplied> {
     const format = payloadFormat(NEWEST_VERSION);
-    const data = encodePayload({ format, elapsed: 1, time, budget: 1_000_000, items });
+    const data = encodePayload({ format, elapsed: 1, time, workLimit: 1_000_000, items });
     const body: EntryBody = { kind: "command", data, crc: crc32c(data) };
     const id = { index: index(this.#last.index + 1), term: this.#last.term };
     this.#last = { ...id, ...body, chain: chainHash(this.#last.chain, id, body) };

@@ -116,6 +116,11 @@ function compareEntries(
   }
 }
 
+/** Adds the names that the release has for the renamed fields. */
+function withReleasedNames(payload: machine.Payload): machine.Payload {
+  return Object.assign({}, payload, { budget: payload.workLimit });
+}
+
 /** The bytes of an entry and of a front end's bundle, and the fingerprints of the commands before and after decoding. */
 function encode(program: Program, payload: machine.Payload): unknown {
   const bytes = program.encodePayload(payload);
@@ -153,11 +158,11 @@ function comparePayloads(
     const items = given.items.filter(
       (one) => one.kind === "run" || machine.commandVersion(one.command) <= LATEST_RELEASE.clusterVersion,
     );
-    const payload = { budget: 100, ...given, format: FORMAT, items };
+    const payload = { workLimit: 100, ...given, format: FORMAT, items };
     const where = `seed ${seed}, payload ${at}`;
-    if (!hasFlags) expectEqual(encode(OURS, payload), encode(release, payload), where);
+    if (!hasFlags) expectEqual(encode(OURS, payload), encode(release, withReleasedNames(payload)), where);
     const flagged = { ...payload, items: flagItems(prng, items) };
-    const expected = readFingerprints(release, release.encodePayload(payload));
+    const expected = readFingerprints(release, release.encodePayload(withReleasedNames(payload)));
     for (const program of [OURS, release])
       expectEqual(readFingerprints(program, machine.encodePayload(flagged)), expected, where);
     return log.payload(flagged);
@@ -183,7 +188,7 @@ function drawMixedPayloads(seed: number, coverage: Coverage): machine.Payload[] 
 function drawErasures(seed: number, coverage: Coverage): machine.Payload[] {
   const table = new MemoryTable();
   const payloads = erasureHistory(seed, 40, () => undefined).map((entry) => ({
-    budget: 100,
+    workLimit: 100,
     ...entry,
     format: FORMAT,
   }));

@@ -45,7 +45,7 @@ describe("the write-back cache over SQLite", () => {
     const apply = (time: number, ...items: Item[]): unknown =>
       applyPayload(late.table, { format: 2, elapsed: 0, time, items }, limits);
     apply(1, item(add("a", 1n, { expiry: { at: 5 } })));
-    // An entry without items has no budget to remove the expired counter.
+    // An entry without items has no work limit to remove the expired counter.
     apply(10);
     late.flush();
     expect(late.table.totals().counters).toBe(1);

@@ -79,7 +79,7 @@ async function countersOf(store: NodeStore): Promise<Record<string, readonly [st
 }
 
 /** Applies the last entry of the fixture, and then a new one. */
-async function applyAfterLog(store: NodeStore, payload: Pick<Payload, "items" | "budget">): Promise<void> {
+async function applyAfterLog(store: NodeStore, payload: Pick<Payload, "items" | "workLimit">): Promise<void> {
   const last = defined(store.recovered.entries.at(-1), "test: the log has entries");
   const bytes = encodePayload({
     format: payloadFormat(NEWEST_VERSION),
@@ -338,7 +338,7 @@ describe.each(fixturesSince("0.8.0"))(
       copyFixture(release);
       const store = await open("fixture");
       expect(await store.totals()).toMatchObject({ heldCounters: 6, overriddenCounters: 1 });
-      await applyAfterLog(store, { items: [], budget: 10_000 });
+      await applyAfterLog(store, { items: [], workLimit: 10_000 });
       expect(await store.totals()).toMatchObject({ heldCounters: 5, overriddenCounters: 0 });
       expect((await countersOf(store))["tickets"]?.[0]).toBe("50");
     });

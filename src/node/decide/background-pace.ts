@@ -1,6 +1,6 @@
 /**
  * Decides how much background work (state-machine/entries/apply/background.ts) each entry carries. A caller waits for all entries before its
- * own, so only one entry at a time should reach the state machine with a *slice*: a budget that takes this leader a few ms. Between slices
+ * own, so only one entry at a time should reach the state machine with a *slice*: a work limit that takes this leader a few ms. Between slices
  * the leader rests, which leaves CPU time for callers and flushes, and lets a slower follower catch up.
  *
  * If a commit takes longer than a slice and its rest, as between distant nodes, the leader pipelines slices: it proposes them at the
@@ -17,8 +17,8 @@ const SLICE_MS = 8;
 const SLICE_MIN = 2_500;
 const SLICE_MAX = 10_000;
 const SLICE_FIRST = 4_000;
-/** The budget of an entry without a slice. A hold that expires alone is thus released before the next command. */
-const BUDGET_MIN = 100;
+/** The work limit of an entry without a slice. A hold that expires alone is thus released before the next command. */
+const WORK_LIMIT_MIN = 100;
 
 /** The size of a slice as a factor, and the rest after it: usually, and while a member or its flush is behind. */
 const USUAL = { size: 1, restMs: 5, slowRestMs: 90 } as const;
@@ -38,7 +38,7 @@ const LATENCY_SAMPLES = 4;
 
 interface Slice {
   readonly index: number;
-  readonly budget: number;
+  readonly workLimit: number;
   readonly proposedMs: number;
   isCommitted: boolean;
 }
@@ -49,7 +49,7 @@ export class BackgroundPace {
   #slice = SLICE_FIRST;
   /** The slices that are proposed and not applied yet, oldest first. */
   #unapplied: Slice[] = [];
-  #msPerBudget = 0;
+  #msPerUnit = 0;
   #latenciesMs: readonly number[] = [];
   #lastApplyWaitMs = 0;
   #sliceEndedMs = Number.NEGATIVE_INFINITY;
@@ -64,7 +64,7 @@ export class BackgroundPace {
     return this.#backlog?.holds === undefined ? USUAL : URGENT;
   }
 
-  get #budget(): number {
+  get #workLimit(): number {
     return this.#slice * this.#mode.size;
   }
 
@@ -74,7 +74,7 @@ export class BackgroundPace {
 
   /** The expected duration of a slice and the rest after it. */
   #intervalMs(nowMs: number): number {
-    return Math.max(SLICE_MS, this.#budget * this.#msPerBudget) + this.#restMs(nowMs);
+    return Math.max(SLICE_MS, this.#workLimit * this.#msPerUnit) + this.#restMs(nowMs);
   }
 
   /** How long before its apply a slice is proposed: the commit latency, or 0 if that is too short for a pipeline. */
@@ -97,12 +97,12 @@ export class BackgroundPace {
     this.#lastApplyWaitMs = this.hasBacklog ? waitedMs : 0;
     let spent = 0;
     while (this.#unapplied[0] !== undefined && this.#unapplied[0].index <= applied.index)
-      spent += this.#unapplied.shift()?.budget ?? 0;
+      spent += this.#unapplied.shift()?.workLimit ?? 0;
     // Without a backlog, the slices were not used up, and their time says nothing.
     if (spent === 0 || !this.hasBacklog) return;
     this.#sliceEndedMs = nowMs;
-    this.#msPerBudget = tookMs / spent;
-    const factor = Math.min(1.25, Math.max(0.75, SLICE_MS / (this.#slice * this.#msPerBudget)));
+    this.#msPerUnit = tookMs / spent;
+    const factor = Math.min(1.25, Math.max(0.75, SLICE_MS / (this.#slice * this.#msPerUnit)));
     this.#slice = Math.min(SLICE_MAX, Math.max(SLICE_MIN, Math.round(this.#slice * factor)));
   }
 
@@ -117,11 +117,11 @@ export class BackgroundPace {
     return this.hasBacklog && this.#hasSlice(nowMs);
   }
 
-  /** Returns the budget for the new entry at `index`. */
-  takeBudget(index: number, nowMs: number): number {
-    if (!this.#hasSlice(nowMs)) return BUDGET_MIN;
-    this.#unapplied.push({ index, budget: this.#budget, proposedMs: nowMs, isCommitted: false });
-    return this.#budget;
+  /** Returns the work limit for the new entry at `index`. */
+  takeWorkLimit(index: number, nowMs: number): number {
+    if (!this.#hasSlice(nowMs)) return WORK_LIMIT_MIN;
+    this.#unapplied.push({ index, workLimit: this.#workLimit, proposedMs: nowMs, isCommitted: false });
+    return this.#workLimit;
   }
 
   #hasSlice(nowMs: number): boolean {

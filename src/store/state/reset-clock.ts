@@ -2,7 +2,7 @@
 
 import { randomInt } from "node:crypto";
 import type { Database } from "better-sqlite3";
-import { BUDGET_VERSION, CLOCK_RESET_VERSION } from "../../base/index.ts";
+import { CLOCK_RESET_VERSION, WORK_LIMIT_VERSION } from "../../base/index.ts";
 import { applyPayload, LIMITS, type Outcome, payloadFormat, WorkingSet } from "../../state-machine/index.ts";
 import { Flusher } from "./flusher.ts";
 import { readMeta } from "./sqlite-schema.ts";
@@ -10,7 +10,7 @@ import { WAL_BYTES_MAX } from "./state-store.ts";
 import { StoredState } from "./stored-state.ts";
 
 const CACHE_BYTES = 67_108_864;
-const BUDGET = 100_000;
+const WORK_LIMIT = 100_000;
 
 /**
  * Applies clock resets as a running cluster would, but without log entries, until no expired row is left.
@@ -24,9 +24,9 @@ export function resetStoredClock(database: Database, resetTo: number): Extract<O
   const items = [{ kind: "command", command: { operation: { kind: "resetClock" } } }] as const;
   const version = Math.max(CLOCK_RESET_VERSION, meta.position.configuration.version ?? 0);
   const format = payloadFormat(version);
-  const budget = version >= BUDGET_VERSION ? BUDGET : undefined;
+  const workLimit = version >= WORK_LIMIT_VERSION ? WORK_LIMIT : undefined;
   for (;;) {
-    const [item] = applyPayload(workingSet, { format, elapsed: 0, budget, resetTo, items }, LIMITS);
+    const [item] = applyPayload(workingSet, { format, elapsed: 0, workLimit, resetTo, items }, LIMITS);
     const done = item?.kind === "command" && item.outcome.kind === "done" ? item.outcome : undefined;
     if (done === undefined && !workingSet.needsFlush) continue;
     stored.endReading();

@@ -362,7 +362,7 @@ it("each record stays for 400 days, even behind the gap of an erasure, and then 
       format: payloadFormat(NEWEST_VERSION),
       elapsed: 0,
       time: api.service.time,
-      budget: 10_000,
+      workLimit: 10_000,
     };
     api.service.applyEntry(encodePayload({ ...head, items: [] }));
     return (await api.changes()).length;

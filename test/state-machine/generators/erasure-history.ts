@@ -13,7 +13,7 @@ import {
 import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 import { RunningSteps, readTable, searchAfterBacklog } from "../kits/running-steps.ts";
-import { withBudgets } from "../model/expiry-trace.ts";
+import { withWorkLimits } from "../model/expiry-trace.ts";
 import { item, ticketAt, WIDE } from "./commands.ts";
 import { changeExpires, eraseStep, manyPeriods, resolveOperation } from "./erasure-commands.ts";
 import { limiterHistory, putPolicy, usageHistory } from "./limiter-commands.ts";
@@ -164,11 +164,11 @@ class Operator {
  */
 export function erasureHistory(seed: number, entries: number, saw: (name: string) => void): Entry[] {
   const [make, oldEntries] = defined(FEATURES[seed % FEATURES.length], "test: a feature");
-  const history = withBudgets(rename(make(seed, entries)), seed, oldEntries);
+  const history = withWorkLimits(rename(make(seed, entries)), seed, oldEntries);
   const operator = new Operator(seed, saw);
   for (const [at, entry] of history.entries()) {
     // The model does not know that a clock reset waits for the backlog.
-    operator.send(entry.resetTo && entry.budget ? { ...entry, budget: 1_000_000 } : entry);
+    operator.send(entry.resetTo && entry.workLimit ? { ...entry, workLimit: 1_000_000 } : entry);
     const head = { ...entry, elapsed: 0, time: entry.resetTo ?? entry.time ?? 0, resetTo: undefined };
     if (at >= oldEntries) operator.act(head);
     if (at < history.length - 1) continue;

@@ -110,7 +110,7 @@ class Mixer {
       format: NEWEST_FORMAT,
       time,
       elapsed: prng.pick([0, 1, 1, 3, 3, 10, 10, 21]),
-      budget: prng.pick([0, 0, 1, 100, 10_000]),
+      workLimit: prng.pick([0, 0, 1, 100, 10_000]),
       resetTo,
       items: resetTo === undefined ? items : [...items, item({ kind: "resetClock" })],
       script: prng.chance(0.2) ? this.#script(expired ?? this.#key()) : undefined,

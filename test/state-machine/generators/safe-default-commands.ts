@@ -11,7 +11,7 @@ import {
   type Payload,
 } from "../../../src/state-machine/index.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
-import { withBudgets } from "../model/expiry-trace.ts";
+import { withWorkLimits } from "../model/expiry-trace.ts";
 import { add, batch, item, WIDE } from "./commands.ts";
 import { resolveOperation } from "./erasure-commands.ts";
 import { eventHistory } from "./event-commands.ts";
@@ -182,7 +182,7 @@ export function safeDefaultHistory(seed: number, entries: number): Entry[] {
   const [prng, table] = [new Prng(seed + 2_000_000), new MemoryTable()];
   const drawer = new SafeDefaultDrawer(prng);
   const [feature, upgradeAt] = [seed % FEATURES.length, prng.pick([1, 10, 25])];
-  const history = withBudgets(defined(FEATURES[feature], "test: a feature")(seed, entries), seed);
+  const history = withWorkLimits(defined(FEATURES[feature], "test: a feature")(seed, entries), seed);
   const retention = new RetentionDrawer(prng);
   const draw = (time: number, isUpgraded: boolean): Operation[] => {
     if (feature % 2 === 1) return retention.draw();

@@ -13,7 +13,7 @@ import {
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
-import { withBudgets } from "../model/expiry-trace.ts";
+import { withWorkLimits } from "../model/expiry-trace.ts";
 import { findUtcPeriod } from "../model/naive-calendars.ts";
 import { add, batch, item, WIDE } from "./commands.ts";
 import { resolveOperation } from "./erasure-commands.ts";
@@ -140,7 +140,7 @@ function drawHistory(seed: number, entries: number, hasNamed: boolean): (Payload
   const table = new MemoryTable();
   const drawer = new SlipDrawer(prng);
   const upgradeAt = prng.pick([1, 10, 25]);
-  return withBudgets(planHistory(seed, entries, 0, 7), seed).map((entry, at) => {
+  return withWorkLimits(planHistory(seed, entries, 0, 7), seed).map((entry, at) => {
     const time = entry.time ?? 0;
     const drawn = at === 0 ? [] : [...drawer.draw(time), ...drawer.draw(time)];
     if (hasNamed && at > 0) drawn.push(drawer.drawNamed(time));

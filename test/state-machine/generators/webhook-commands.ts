@@ -9,7 +9,7 @@ import {
   type Payload,
 } from "../../../src/state-machine/index.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
-import { withBudgets } from "../model/expiry-trace.ts";
+import { withWorkLimits } from "../model/expiry-trace.ts";
 import { item, WIDE } from "./commands.ts";
 import { resolveOperation } from "./erasure-commands.ts";
 import { check, DAY_MS, HOUR_MS, putOverride } from "./limiter-commands.ts";
@@ -119,7 +119,7 @@ export function webhookHistory(seed: number, entries: number): (Payload & { item
   const table = new MemoryTable();
   const drawer = new WebhookDrawer(prng);
   const upgradeAt = prng.pick([1, 10, 25]);
-  return withBudgets(planHistory(seed, entries, 0, 7), seed).map((entry, at) => {
+  return withWorkLimits(planHistory(seed, entries, 0, 7), seed).map((entry, at) => {
     const time = entry.time ?? 0;
     const drawn = at === 0 ? [] : drawer.draw(time).map((one) => item(one));
     const items = [...entry.items, ...drawn].map((one) => {

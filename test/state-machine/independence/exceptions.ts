@@ -1,4 +1,4 @@
-/** The results that may depend on the budget. Each is listed in src/state-machine/DESIGN.md or billing/DESIGN.md. */
+/** The results that may depend on the work limit. Each is listed in src/state-machine/DESIGN.md or billing/DESIGN.md. */
 
 import {
   CHANGE_KEPT_MS,

@@ -146,7 +146,7 @@ function compare(seed: number, coverage: Coverage): void {
     const payload = { ...drawn, items: drawn.items.map((one) => resolve(one, drawn.time)) };
     where = `seed ${seed}, entry ${at++}`;
     const commands = payload.items.flatMap((one) => (one.kind === "command" ? one.command : []));
-    if (payload.budget !== undefined)
+    if (payload.workLimit !== undefined)
       compareReads(
         commands.flatMap((command) => dryRuns(command, payload.time ?? 0)),
         0.4,

@@ -33,7 +33,7 @@ export class LimiterNode {
   readonly table: MemoryTable = new MemoryTable();
   time: number = START_MS;
   format: NonNullable<Payload["format"]> = 6;
-  budget: number | undefined;
+  workLimit: number | undefined;
   entries = 0;
   limits: Limits = LIMITS;
   readonly #limiter = new Limiter(() => this.time);
@@ -44,7 +44,7 @@ export class LimiterNode {
       format: this.format,
       elapsed: 0,
       time: this.time,
-      budget: this.budget,
+      workLimit: this.workLimit,
       resetTo,
       items: [item(operation, token)],
     });

@@ -68,7 +68,7 @@ export class RunningSteps<Result> {
 /** The rows that still contain `text` once the backlog has ended and the remembered outcomes have expired. No cluster time passes. */
 export function searchAfterBacklog(table: MemoryTable, text: string): string[] {
   const copy = table.clone();
-  const idle = { format: NEWEST_FORMAT, elapsed: LIMITS.windowMs + 1, budget: 1_000_000, items: [] };
+  const idle = { format: NEWEST_FORMAT, elapsed: LIMITS.windowMs + 1, workLimit: 1_000_000, items: [] };
   for (let entries = 0; entries === 0 || findBackground(copy, LIMITS).backlog !== undefined; entries++) {
     assert(entries < 1_000, "the backlog ends");
     applyPayload(copy, { ...idle, time: copy.totals().time }, LIMITS);

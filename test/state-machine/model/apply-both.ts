@@ -19,7 +19,7 @@ export function applyBoth(
   limits: Limits,
 ): { readonly outcomes: ItemOutcome[]; readonly expected: Bare[] } {
   // Without a trace the model goes first, because `storedOrder` reads the table as it is before the entry.
-  const expected = payload.budget === undefined ? model.applyPayload(payload) : undefined;
+  const expected = payload.workLimit === undefined ? model.applyPayload(payload) : undefined;
   const decoded = decodePayload(encodePayload(withAuthors(payload)));
   const { outcomes, trace } = checkingCredits(
     table,

@@ -15,7 +15,7 @@ import { erasureHistory } from "../generators/erasure-history.ts";
 import { planHistory } from "../generators/plan-commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 import { checkingChanges, collectChangeCases, withAuthors } from "./change-invariants.ts";
-import { withBudgets } from "./expiry-trace.ts";
+import { withWorkLimits } from "./expiry-trace.ts";
 
 const FORMAT_11 = payloadFormat(11);
 const FORMAT_12 = payloadFormat(12);
@@ -28,7 +28,7 @@ function run(history: readonly Payload[]): void {
     format: FORMAT_12,
     elapsed: 0,
     time: end + days * DAY_MS,
-    budget: 1_000_000,
+    workLimit: 1_000_000,
     items: [],
   }));
   for (const drawn of [...history, ...later]) {
@@ -42,7 +42,7 @@ function run(history: readonly Payload[]): void {
 it("each change has one record in logs of cluster versions 11 and 12, and no row is left after 400 days", () => {
   const cases = collectChangeCases(() => {
     for (let seed = 1; seed <= Math.max(12, slowCases(120)); seed++) {
-      const history = withBudgets(planHistory(seed, 60, 0, 7), seed);
+      const history = withWorkLimits(planHistory(seed, 60, 0, 7), seed);
       run(history.map((payload, at) => (at < seed % 20 ? { ...payload, format: FORMAT_11 } : payload)));
     }
     for (let seed = 1; seed <= Math.max(6, slowCases(24)); seed++)

@@ -38,13 +38,13 @@ function currentSet(table: WorkingSet, key: string): string {
 
 /** The due rows from earlier deletions that load their counter: former holds, and cleanups of IDs that finish. */
 function leftoversThatLoad(table: WorkingSet, idsRemoved: number, time: number): readonly ExpiryRow[] {
-  let budget = idsRemoved;
+  let workLimit = idsRemoved;
   return table.expiryRows.upTo(time, ALL).filter(({ key, hold, generation }) => {
     if (generation === undefined) return hold !== undefined && key !== currentSet(table, ownerOf(key));
     const sets = [...table.idRows.setsBefore(key, currentSet(table, key))];
     const ids = sets.flatMap((set) => table.idRows.page(set, "", ALL)).length;
-    const finishes = ids < Math.max(1, budget);
-    budget -= ids;
+    const finishes = ids < Math.max(1, workLimit);
+    workLimit -= ids;
     return finishes;
   });
 }

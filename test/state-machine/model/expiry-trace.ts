@@ -1,5 +1,5 @@
 /**
- * Records how far an entry with a budget gets with expired holds, expired counters and timers. The naive model knows no
+ * Records how far an entry with a work limit gets with expired holds, expired counters and timers. The naive model knows no
  * costs, so it follows this trace, and checks that each step was allowed.
  */
 
@@ -89,28 +89,33 @@ WriteSet.prototype.heldBy = function (counter, row) {
   return found;
 };
 
-/** Upgrades the entries from position `from` on to the newest format. Most budgets are too small for the rows that are due. */
-export function withBudgets<One extends Payload>(
+/** Upgrades the entries from position `from` on to the newest format. Most work limits are too small for the rows that are due. */
+export function withWorkLimits<One extends Payload>(
   history: readonly One[],
   seed: number,
   from: number = 0,
 ): One[] {
   const prng = new Prng(seed);
-  const budgets = prng.pick([[1], [1, 1, 100], [1, 60, 100, 10_000]]);
+  const workLimits = prng.pick([[1], [1, 1, 100], [1, 60, 100, 10_000]]);
   return history.map((payload, at) =>
     at < from
       ? payload
-      : { ...payload, format: NEWEST_FORMATS.payload, time: payload.time ?? 0, budget: prng.pick(budgets) },
+      : {
+          ...payload,
+          format: NEWEST_FORMATS.payload,
+          time: payload.time ?? 0,
+          workLimit: prng.pick(workLimits),
+        },
   );
 }
 
-/** Like `applyPayload`. An entry without a budget has no trace. */
+/** Like `applyPayload`. An entry without a work limit has no trace. */
 export function applyTraced(
   table: WorkingSet,
   payload: Parameters<typeof applyPayload>[1],
   limits: Limits,
 ): { readonly outcomes: ItemOutcome[]; readonly trace?: ExpiryTrace } {
-  if (payload.budget === undefined) return { outcomes: applyPayload(table, payload, limits) };
+  if (payload.workLimit === undefined) return { outcomes: applyPayload(table, payload, limits) };
   const trace: ExpiryTrace = {
     before: [],
     after: [],

@@ -11,7 +11,7 @@ import { anyPeriodHistory } from "../generators/period-commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 import { applyBoth } from "./apply-both.ts";
 import { storedOrder } from "./expiry-order.ts";
-import { withBudgets } from "./expiry-trace.ts";
+import { withWorkLimits } from "./expiry-trace.ts";
 import { BILLING_CASES, type BillingCase, bareOutcomes, NaiveModel } from "./naive-model.ts";
 
 const AMPLE = 1_000_000;
@@ -23,8 +23,8 @@ function agrees(limits: Limits, history: readonly Payload[], reached?: (name: Bi
   for (const payload of history) {
     const { outcomes, expected } = applyBoth(table, model, payload, limits);
     expectEqual(bareOutcomes(payload.items, outcomes), expected);
-    // A smaller budget may leave rows that the model has dropped.
-    if ((payload.budget ?? AMPLE) === AMPLE) compareStates(table, model);
+    // A smaller work limit may leave rows that the model has dropped.
+    if ((payload.workLimit ?? AMPLE) === AMPLE) compareStates(table, model);
   }
 }
 
@@ -89,10 +89,10 @@ describe("applying random log entries", () => {
     const small = { ...SMALL, sessionBytesMax: WIDE.sessionBytesMax };
     const limits = fc.constantFrom(WIDE, small, { ...WIDE, expiredRemoved: 0 });
     const histories = fc.oneof(anyBillingHistory, anyPeriodHistory);
-    const last: Payload = { format: 8, elapsed: 0, time: 0, budget: AMPLE, items: [] };
+    const last: Payload = { format: 8, elapsed: 0, time: 0, workLimit: AMPLE, items: [] };
     await fc.assert(
       fc.property(limits, histories, fc.nat(), (some, history, seed) =>
-        agrees(some, [...withBudgets(history, seed, seed % 3), last]),
+        agrees(some, [...withWorkLimits(history, seed, seed % 3), last]),
       ),
       { numRuns: slowCases(600) },
     );

@@ -81,7 +81,7 @@ export class ArchivedNode {
       format: payloadFormat(NEWEST_VERSION),
       elapsed: 1,
       time,
-      budget: 100,
+      workLimit: 100,
       ...(resetTo && { resetTo }),
     };
     return this.apply(command(encodePayload({ ...head, items })));

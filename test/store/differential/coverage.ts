@@ -26,7 +26,7 @@ export const CASES = [
   "TTL moved",
   "TTL removed",
   "counter expired",
-  "equal expiries cut by the budget",
+  "equal expiries cut by the work limit",
   "hold confirmed",
   "hold released",
   "hold expired",
@@ -101,7 +101,7 @@ export class Coverage {
   observer({ windowMs }: Limits): RowObserver {
     return {
       putExpiry: (row, before) => this.#beforePut(row, before),
-      foundDue: (rows, budget) => this.#noteDue(rows, budget),
+      foundDue: (rows, rowsMax) => this.#noteDue(rows, rowsMax),
       addId: (set, generation) => {
         const [key = ""] = set.split("\u0001");
         this.note("ID added during a cleanup", set !== key && generation(key)?.at !== NEVER_DUE);
@@ -156,7 +156,7 @@ export class Coverage {
     }
   }
 
-  #noteDue(rows: readonly ObservedExpiry[], budget: number): void {
+  #noteDue(rows: readonly ObservedExpiry[], rowsMax: number): void {
     const [holds, others] = [rows.filter(({ hold }) => hold), rows.filter(({ hold }) => !hold)];
     this.note("hold expired", holds.length > 0);
     this.note(
@@ -164,8 +164,8 @@ export class Coverage {
       others.some(({ generation }) => generation === undefined),
     );
     this.note(
-      "equal expiries cut by the budget",
-      rows.length > budget && rows.at(-1)?.at === rows.at(-2)?.at,
+      "equal expiries cut by the work limit",
+      rows.length > rowsMax && rows.at(-1)?.at === rows.at(-2)?.at,
     );
   }
 

@@ -24,8 +24,8 @@ export interface ObservedExpiry {
 export interface RowObserver {
   /** @param before - the row that `row` replaces. */
   putExpiry(row: ObservedExpiry, before: Omit<ObservedExpiry, "key"> | undefined): void;
-  /** @param rows - the rows that are due, including the first one beyond the budget. */
-  foundDue(rows: readonly ObservedExpiry[], budget: number): void;
+  /** @param rows - the rows that are due, including the first one beyond the work limit. */
+  foundDue(rows: readonly ObservedExpiry[], rowsMax: number): void;
   /** @param generation - looks up the generation row of a counter. */
   addId(set: string, generation: (key: string) => ObservedExpiry | undefined): void;
   deletedIds(ids: number, holds: number): void;

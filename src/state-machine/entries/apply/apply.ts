@@ -30,8 +30,8 @@ import { withBackgroundWork } from "./background.ts";
  */
 export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, limits: Limits): ItemOutcome[] {
   const transaction = beginTransaction(workingSet, payload, limits);
-  const { budget, resetTo } = payload;
-  workingSet.expiryRows.sortBy(budget === undefined ? "hash" : "key");
+  const { workLimit, resetTo } = payload;
+  workingSet.expiryRows.sortBy(workLimit === undefined ? "hash" : "key");
   workingSet.newHolds.storeDue(transaction.totals.time);
   sumEarlierHolds(transaction);
   const runCommands = (): ItemOutcome[] => {
@@ -39,26 +39,27 @@ export function applyPayload(workingSet: WorkingSet, payload: DecodedPayload, li
     transaction.writeSet.finish();
     return made;
   };
-  if (budget === undefined) removeEachKind(transaction, payload);
+  if (workLimit === undefined) removeEachKind(transaction, payload);
   let outcomes =
-    budget === undefined
+    workLimit === undefined
       ? runCommands()
-      : withBackgroundWork(transaction, { budget, items: payload.items }, runCommands);
+      : withBackgroundWork(transaction, { workLimit, items: payload.items }, runCommands);
   if (resetTo !== undefined) outcomes = resetClock(transaction, resetTo, outcomes);
-  if (budget === undefined && transaction.totals.deadChains) removeDeadEvents(transaction, payload.elapsed);
+  if (workLimit === undefined && transaction.totals.deadChains)
+    removeDeadEvents(transaction, payload.elapsed);
   finish(transaction);
   return outcomes;
 }
 
-/** An entry without a budget removes a fixed number of rows of each kind. */
+/** An entry without a work limit removes a fixed number of rows of each kind. */
 function removeEachKind(transaction: Transaction, payload: DecodedPayload): void {
-  const budget = Math.max(transaction.limits.expiredRemoved, 2 * payload.items.length);
-  expireOutcomes(transaction, budget);
-  expireSessions(transaction, budget);
-  removeExpired(transaction, budget);
-  expireNotices(transaction, budget);
+  const rowsMax = Math.max(transaction.limits.expiredRemoved, 2 * payload.items.length);
+  expireOutcomes(transaction, rowsMax);
+  expireSessions(transaction, rowsMax);
+  removeExpired(transaction, rowsMax);
+  expireNotices(transaction, rowsMax);
   if (transaction.totals.limitStates)
-    removeExpiredStates(transaction, Math.max(budget, 2 * countLimits(payload)));
+    removeExpiredStates(transaction, Math.max(rowsMax, 2 * countLimits(payload)));
 }
 
 /** This rate takes about a tenth of the thread, however many entries there are. It must be the same on all nodes. */

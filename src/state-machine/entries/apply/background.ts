@@ -1,6 +1,6 @@
 /**
  * Background work: releasing expired holds, and removing the rows that no command can see any more. A million rows can fall due at
- * midnight, so each entry does only as much as its budget allows. The due rows that are left are the *backlog*.
+ * midnight, so each entry does only as much as its work limit allows. The due rows that are left are the *backlog*.
  */
 
 import { defined } from "../../../base/index.ts";
@@ -20,7 +20,7 @@ import type { DecodedPayload } from "../operations/commands.ts";
 import { expireOutcomes } from "../retries/idempotency.ts";
 import { listSetKeys, selectWithExpiredHolds } from "./sets-after-holds.ts";
 
-/** What one row takes from the budget: about its CPU time in µs. A change needs a new payload format. */
+/** What one row takes from the work limit: about its CPU time in µs. A change needs a new payload format. */
 const COSTS = {
   hold: 50,
   counter: 20,
@@ -38,7 +38,7 @@ const COSTS = {
   event: 10,
 } as const;
 
-/** Whatever its budget, an entry may remove this many due rows of a kind for each row of that kind that it adds. */
+/** Whatever its work limit, an entry may remove this many due rows of a kind for each row of that kind that it adds. */
 const FLOOR_FACTOR = 2;
 
 type State = Pick<Transaction, "workingSet" | "totals" | "limits">;
@@ -150,16 +150,16 @@ function expiredAt({ totals, limits }: State, usedAt: number = NEVER): number | 
 }
 
 interface Entry extends Pick<DecodedPayload, "items"> {
-  readonly budget: number;
+  readonly workLimit: number;
 }
 
-/** Spends the budget, and runs the entry's commands. If the budget was too small, then removes due rows in proportion to the added rows. */
+/** Spends the work limit, and runs the entry's commands. If the work limit was too small, then removes due rows in proportion to the added rows. */
 export function withBackgroundWork<T>(
   transaction: Transaction,
-  { budget, items }: Entry,
+  { workLimit, items }: Entry,
   runCommands: () => T,
 ): T {
-  const left = WORK.reduce((rest, work) => spend(transaction, work, rest), budget);
+  const left = WORK.reduce((rest, work) => spend(transaction, work, rest), workLimit);
   if (left <= 0 && transaction.behavior.setsOverrideExpiredHolds) releaseHoldsBeforeSets(transaction, items);
   transaction.writeSet.idsRemovable = Math.ceil(left / COSTS.setRow);
   if (left > 0) return runCommands();
@@ -186,13 +186,13 @@ function isDue(state: State, work: Work): boolean {
 }
 
 /**
- * Returns the rest of the budget. The last row may overdraw it, so that any budget makes progress.
+ * Returns the rest of the work limit. The last row may overdraw it, so that any work limit makes progress.
  * @param flatCost - replaces the costs of all rows.
  */
-function spend(transaction: Transaction, work: Work, budget: number, flatCost?: number): number {
+function spend(transaction: Transaction, work: Work, workLimit: number, flatCost?: number): number {
   const { writeSet } = transaction;
   const setCost = flatCost ?? COSTS.setRow;
-  let left = budget;
+  let left = workLimit;
   while (left > 0 && isDue(transaction, work)) {
     const setRows = Math.ceil(left / setCost);
     left -= flatCost ?? work.cost(transaction);

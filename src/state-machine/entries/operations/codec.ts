@@ -4,7 +4,7 @@
  *     payload   [format, elapsed, [item ...], time?, periods?]        format 1 to 9: see `PayloadHead`
  *               [format, elapsed, [item ...], time, periods?, tags, size]   with forwarded bundles: see bundle-tags.ts
  *     elapsed   ms, or [ms, resetTo] in an entry that resets the clock
- *     time      ms since 1970, or [ms, budget] from format 7 on
+ *     time      ms since 1970, or [ms, workLimit] from format 7 on
  *     periods   [per, name, until, per, name, until, ...]
  *     item      [0, key, by, count]                                   run
  *               [1, operation, token?]                                command
@@ -65,7 +65,7 @@ export function encodePayload(payload: Payload): Uint8Array {
 
 /** Like {@link encodePayload}. `writeItems` must append `count` items, with {@link writeItem} or as encoded bytes. */
 export function encodePayloadWith(
-  { format, elapsed, time, budget, periods, resetTo }: PayloadHead,
+  { format, elapsed, time, workLimit, periods, resetTo }: PayloadHead,
   count: number,
   writeItems: (out: WireWriter) => void,
   tags: readonly BundleTag[] = [],
@@ -78,7 +78,7 @@ export function encodePayloadWith(
   else scratch.value([elapsed, resetTo]);
   scratch.array(count);
   writeItems(scratch);
-  if (fields > 3) scratch.value(budget === undefined ? time : [time, budget]);
+  if (fields > 3) scratch.value(workLimit === undefined ? time : [time, workLimit]);
   if (fields > 4)
     scratch.value(periods && [...periods].flatMap(([per, { name, until }]) => [per, name, until]));
   if (fields > 5) writeTags(scratch, tags);
@@ -106,7 +106,7 @@ export function decodePayload(bytes: Uint8Array): DecodedPayload {
     );
   }
   const periods = format === FORMAT ? undefined : wire.decodeOptional(named, decodePeriods);
-  const { mayResetClock, mayHaveBudget } = findBehavior(format);
+  const { mayResetClock, mayHaveWorkLimit } = findBehavior(format);
   const reset = mayResetClock && Array.isArray(elapsed) ? elapsed : undefined;
   const payload: Draft<DecodedPayload> = {
     elapsed: wire.decodeCount(reset === undefined ? elapsed : reset[0]),
@@ -114,9 +114,9 @@ export function decodePayload(bytes: Uint8Array): DecodedPayload {
   };
   if (format === FORMAT) return payload;
   payload.format = format;
-  if (mayHaveBudget && Array.isArray(at)) {
+  if (mayHaveWorkLimit && Array.isArray(at)) {
     payload.time = wire.decodeCount(at[0]);
-    payload.budget = wire.decodeCount(at[1]);
+    payload.workLimit = wire.decodeCount(at[1]);
   } else if (isSet(at)) payload.time = wire.decodeCount(at);
   if (periods !== undefined) payload.periods = periods;
   if (reset !== undefined) payload.resetTo = wire.decodeCount(reset[1]);

@@ -144,9 +144,9 @@ function forget(transaction: Transaction, row: RememberedOutcome): void {
   totals.rememberedKeys--;
 }
 
-/** Removes at most `budget` expired outcomes, oldest first. */
-export function expireOutcomes(transaction: Transaction, budget: number): void {
-  for (let left = budget; left > 0; left--) {
+/** Removes at most `rowsMax` expired outcomes, oldest first. */
+export function expireOutcomes(transaction: Transaction, rowsMax: number): void {
+  for (let left = rowsMax; left > 0; left--) {
     const oldest = transaction.workingSet.outcomeRows.oldest();
     if (oldest === undefined || !isExpired(transaction, oldest)) return;
     forget(transaction, oldest);

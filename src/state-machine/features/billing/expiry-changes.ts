@@ -22,13 +22,13 @@ export function startExpirySweep(transaction: Transaction, before: Policy, after
 }
 
 /** Applies the policy's current `expires`, even if it is deleted, since it may be adopted. Returns the cost. */
-export function sweepExpiries(transaction: Transaction, cursor: string, budget: number): number {
+export function sweepExpiries(transaction: Transaction, cursor: string, workLimit: number): number {
   const { workingSet, writeSet, totals } = transaction;
   const [name = "", lineage, ...after] = cursor.split(":");
   const policy = workingSet.rows(RULES).lineage(name, Number(lineage));
   const rows = workingSet.rows(PERIODS);
   if (policy === undefined) return 0;
-  const limit = Math.max(1, Math.ceil(budget / VISIT_COST));
+  const limit = Math.max(1, Math.ceil(workLimit / VISIT_COST));
   const page = rows.page(lineageSet(policy), after.join(":"), limit);
   const readExpiry = (key: string): number => {
     const counter = writeSet.at(key);

@@ -54,9 +54,9 @@ export function blankNotice({ workingSet, totals }: Target, serial: number, subj
   return true;
 }
 
-export function expireNotices(transaction: Target, budget: number): void {
+export function expireNotices(transaction: Target, rowsMax: number): void {
   const { totals } = transaction;
-  for (let left = budget; left > 0 && totals.noticeExpiry && totals.noticeExpiry <= totals.time; left--)
+  for (let left = rowsMax; left > 0 && totals.noticeExpiry && totals.noticeExpiry <= totals.time; left--)
     removeOldest(transaction);
 }
 

@@ -1,4 +1,4 @@
-/** Removes expired limiter state, and the rows of deleted policies, within a budget for each log entry. */
+/** Removes expired limiter state, and the rows of deleted policies, within a work limit for each log entry. */
 
 import { PERIODS } from "../../storage/period-rows/period-rows.ts";
 import { LONGEST_PERIOD_MS } from "../../storage/periods/periods.ts";
@@ -11,11 +11,11 @@ import { EXPIRY_SWEEP, PERIOD_CLEANUP, putState, RULE_CLEANUP, removeState } fro
 import { expirePeriod, PERIOD_TIMER } from "../books/period-writes.ts";
 import { PLAN_TIMER, storeScheduledChange } from "../plans/assignments.ts";
 
-/** Removes at most `budget` expired rows and as many rows of sets. */
-export function removeExpiredStates(transaction: Transaction, budget: number): void {
+/** Removes at most `rowsMax` expired rows and as many rows of sets. */
+export function removeExpiredStates(transaction: Transaction, rowsMax: number): void {
   const { workingSet, totals } = transaction;
-  let left = budget;
-  for (const row of workingSet.rows(LIMIT_STATES).upTo(totals.time, budget))
+  let left = rowsMax;
+  for (const row of workingSet.rows(LIMIT_STATES).upTo(totals.time, rowsMax))
     left -= expireState(transaction, row, left);
 }
 

@@ -232,7 +232,7 @@ export class ExpiryRows {
   }
 
   /**
-   * Sets the order of rows with equal times. Entries without a budget need the order of the hashes, in which removing a million daily
+   * Sets the order of rows with equal times. Entries without a work limit need the order of the hashes, in which removing a million daily
    * counters writes a page for each. Neighbouring keys share their pages.
    */
   sortBy(order: "hash" | "key"): void {

@@ -135,12 +135,12 @@ export class EventLog {
   }
 
   /**
-   * Removes at most `budget` events of deleted counters, newest first. Counters that expire together then free whole pages,
+   * Removes at most `rowsMax` events of deleted counters, newest first. Counters that expire together then free whole pages,
    * whereas one counter after the other would rewrite a page for each event.
    * @returns the number of rows removed.
    */
-  removeDead(totals: OpenTotals, budget: number): number {
-    let left = budget;
+  removeDead(totals: OpenTotals, rowsMax: number): number {
+    let left = rowsMax;
     for (; left > 0 && totals.deadChains; left--) {
       const dead = this.#dead.first() ?? this.#stored.damaged(DEAD_CHAINS);
       const row = this.#log.existing(dead.last);
@@ -154,7 +154,7 @@ export class EventLog {
         left -= this.#subtotals.removeChain(totals, dead.first);
       } else this.#addDead(totals, { first: dead.first, last });
     }
-    return budget - left;
+    return rowsMax - left;
   }
 
   #addDead(totals: OpenTotals, dead: DeadChain): void {

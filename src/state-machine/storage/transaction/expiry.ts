@@ -18,13 +18,13 @@ export function expiryTime({ totals }: CounterTransaction, expiry: Expiry, perio
 }
 
 /**
- * Removes at most `budget` expired counters and holds. Expired counters that remain are hidden from
+ * Removes at most `rowsMax` expired counters and holds. Expired counters that remain are hidden from
  * reads. They are removed by a later log entry, or as soon as a command uses them.
  */
-export function removeExpired(transaction: Transaction, budget: number): void {
+export function removeExpired(transaction: Transaction, rowsMax: number): void {
   const { workingSet, totals } = transaction;
   if (totals.ends === 0 || totals.nextEnd > totals.time) return;
-  for (const row of workingSet.expiryRows.upTo(totals.time, budget)) expireRow(transaction, row);
+  for (const row of workingSet.expiryRows.upTo(totals.time, rowsMax)) expireRow(transaction, row);
 }
 
 export function expireRow(transaction: Transaction, row: ExpiryRow): void {

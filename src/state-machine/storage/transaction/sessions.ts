@@ -31,9 +31,9 @@ export function evictSession(transaction: Transaction): boolean {
   return true;
 }
 
-/** Removes at most `budget` expired sessions. The sessions that the entry has used must be stored first. */
-export function expireSessions(transaction: Transaction, budget: number): void {
-  for (let left = budget; left > 0; left--) {
+/** Removes at most `rowsMax` expired sessions. The sessions that the entry has used must be stored first. */
+export function expireSessions(transaction: Transaction, rowsMax: number): void {
+  for (let left = rowsMax; left > 0; left--) {
     if (!isSessionExpired(transaction, { usedAt: transaction.workingSet.sessionRows.usedSince })) return;
     const oldest = transaction.workingSet.sessionRows.oldest();
     if (oldest === undefined || !isSessionExpired(transaction, oldest)) return;

@@ -232,7 +232,7 @@ export class WriteSet extends OpenCounters {
   }
 
   /**
-   * How many IDs of a deleted counter may be removed now. The result is at least 1 even if the log entry's budget is
+   * How many IDs of a deleted counter may be removed now. The result is at least 1 even if the log entry's work limit is
    * used up, because the caller learns whether IDs are left only by trying to remove one.
    */
   #removable(): number {

@@ -19,8 +19,8 @@ class State {
   readonly table = new MemoryTable();
   #time = 1;
 
-  apply(time: number, budget: number, items: Item[] = []) {
-    const entry = encodePayload({ format: 7, elapsed: time - this.#time, time, budget, items });
+  apply(time: number, workLimit: number, items: Item[] = []) {
+    const entry = encodePayload({ format: 7, elapsed: time - this.#time, time, workLimit, items });
     this.#time = time;
     const outcomes = applyPayload(this.table, decodePayload(entry), LIMITS);
     expect(this.table.digestOfRows()).toBe(this.table.totals().digest);
@@ -32,9 +32,9 @@ class State {
   }
 
   /** Returns the number of entries that the backlog takes. */
-  drain(budget: number, items: (entry: number) => Item[] = () => []) {
+  drain(workLimit: number, items: (entry: number) => Item[] = () => []) {
     let entries = 0;
-    while (this.backlog.length > 0 && entries < 100) this.apply(this.#time, budget, items(entries++));
+    while (this.backlog.length > 0 && entries < 100) this.apply(this.#time, workLimit, items(entries++));
     return entries;
   }
 }
@@ -78,13 +78,13 @@ describe.each([
     expect(withBacklog(kind).drain(100)).toBe(entries);
   });
 
-  it("are removed at two rows for each new row that commands add, even if entries have no time budget for cleanup", () => {
+  it("are removed at two rows for each new row that commands add, even if entries have no work limit for cleanup", () => {
     const more = (entry: number) => times(10, (at) => KINDS[kind](`new${entry}:${at}`, 2 * MIDNIGHT));
     expect(withBacklog(kind).drain(0, more)).toBeOneOf([5, 6]);
   });
 });
 
-it("removing 100 expired holds, counters, idempotency keys and sessions each takes 95 log entries, because they share one cleanup budget", () => {
+it("removing 100 expired holds, counters, idempotency keys and sessions each takes 95 log entries, because they share one work limit", () => {
   expect(withBacklog("holds", "counters", "outcomes", "sessions").drain(100)).toBe(95);
 });
 
@@ -105,14 +105,14 @@ it("releases expired holds before it runs an entry's commands, and before it rem
 it.each([
   ["needs more than one log entry if an entry may spend about 900 µs on it", 900, ["counters"]],
   ["finishes in one log entry if an entry may spend about 1,010 µs on it", 1_010, []],
-])("the cleanup of a deleted counter's 100 deduplication IDs %s", (_, budget, backlog) => {
+])("the cleanup of a deleted counter's 100 deduplication IDs %s", (_, workLimit, backlog) => {
   const state = new State();
   state.apply(
     1,
     0,
     times(100, (at) => item(add("a", 1n, { once: `${at}` }))),
   );
-  state.apply(1, budget, [item(remove("a"))]);
+  state.apply(1, workLimit, [item(remove("a"))]);
   expect(state.backlog).toEqual(backlog);
 });
 
@@ -137,7 +137,7 @@ it.each([
     const flush = steps > 0 ? table.beginFlush() : undefined;
     if (flush && steps > 1) disk.write(flush);
     if (steps > 2) table.endFlush();
-    applyPayload(table, { format: 7, elapsed: 0, time: MIDNIGHT, budget: 100, items: [] }, LIMITS);
+    applyPayload(table, { format: 7, elapsed: 0, time: MIDNIGHT, workLimit: 100, items: [] }, LIMITS);
     expect(table.changes(50, 100).changes.map(({ key }) => key)).toEqual(["k50", "k51", "k52", "k53", "k54"]);
   },
 );

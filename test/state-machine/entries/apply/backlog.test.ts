@@ -1,4 +1,4 @@
-/** Examples of late timers and cleanups. independence/budgets.slow.test.ts has random histories. */
+/** Examples of late timers and cleanups. independence/work-limits.slow.test.ts has random histories. */
 
 import { describe, expect, it } from "vitest";
 import { defined } from "../../../../src/base/index.ts";
@@ -33,8 +33,8 @@ const AMPLE = 1_000_000;
 class Replica {
   readonly table = new WorkingSet(new MemoryDisk(), EMPTY_TOTALS, { bytesMax: 1e9, seed: 1 });
 
-  advanceTo(time: number, budget: number): void {
-    applyPayload(this.table, { format: 7, elapsed: 1, time, budget, items: [] }, WIDE);
+  advanceTo(time: number, workLimit: number): void {
+    applyPayload(this.table, { format: 7, elapsed: 1, time, workLimit, items: [] }, WIDE);
   }
 
   send(given: Operation): { readonly dryRun: unknown; readonly outcome: Outcome } {
@@ -47,7 +47,7 @@ class Replica {
         : operation.kind === "assignment" && runQuery(table, { kind: "planChange", operation });
     const outcomes = applyPayload(
       table,
-      { format: 7, elapsed: 0, time, budget: 0, items: [item(operation)] },
+      { format: 7, elapsed: 0, time, workLimit: 0, items: [item(operation)] },
       WIDE,
     );
     return { dryRun, outcome: outcomeOf(outcomes, ticketAt(0)) };
@@ -82,9 +82,9 @@ class Pair {
   readonly prompt = new Replica();
   readonly starved = new Replica();
 
-  advanceTo(time: number, budget: number = 0): void {
+  advanceTo(time: number, workLimit: number = 0): void {
     this.prompt.advanceTo(time, AMPLE);
-    this.starved.advanceTo(time, budget);
+    this.starved.advanceTo(time, workLimit);
   }
 
   send(operation: Operation): Outcome {
@@ -188,7 +188,7 @@ it.each([
   [1, 10],
   [17, 2],
 ])(
-  "when 20 subjects are due to move to a plan with %i limit(s), the work budget of one log entry moves only %i of them",
+  "when 20 subjects are due to move to a plan with %i limit(s), the work limit of one log entry moves only %i of them",
   (count, stored) => {
     const [replica, from] = [new Replica(), START_MS + DAY_MS];
     const names = Array.from({ length: count }, (_, at) => `p${at}`);

@@ -20,8 +20,8 @@ import { bareOutcomes, NaiveModel } from "../../model/naive-model.ts";
 
 const NOON = 1_000_000;
 const EVENING = 2 * NOON;
-/** The budget of an entry without a slice, which releases two holds. */
-const BUDGET = 100;
+/** The work limit of an entry without a slice, which releases two holds. */
+const WORK_LIMIT = 100;
 const LIMITS: Limits = { ...WIDE, expiredRemoved: 10 };
 
 function hold(key: string, id: string, at: number): Operation {
@@ -53,7 +53,7 @@ class Shop {
   }
 
   apply(entry: Pick<Payload, "items" | "resetTo">) {
-    const payload = { format: this.format, elapsed: 1, time: this.time, budget: BUDGET, ...entry };
+    const payload = { format: this.format, elapsed: 1, time: this.time, workLimit: WORK_LIMIT, ...entry };
     const outcomes = applyPayload(this.table, payload, LIMITS);
     expect(this.table.digestOfRows()).toBe(this.table.totals().digest);
     return entry.items.map((_, at) => outcomeOf(outcomes, ticketAt(at)));
@@ -217,14 +217,14 @@ it("matches the reference model on random sets and holds, and ends with the same
     key.map((one) => remove(one)),
   );
   const history = fc.array(fc.array(operation, { maxLength: 12 }), { minLength: 3, maxLength: 10 });
-  const run = (entries: readonly Operation[][], budget: number) => {
+  const run = (entries: readonly Operation[][], workLimit: number) => {
     const limits = { ...WIDE, expiredRemoved: 1 };
     const table = new MemoryTable();
     const model = new NaiveModel(limits);
     for (const [time, operations] of [...entries, []].entries()) {
       const items = operations.map((one) => item(one));
       const head = { format: payloadFormat(NEWEST_VERSION), elapsed: 1, time: time + 1 };
-      const payload = { ...head, budget: time === entries.length ? NOON : budget, items };
+      const payload = { ...head, workLimit: time === entries.length ? NOON : workLimit, items };
       const { outcomes, expected } = applyBoth(table, model, payload, limits);
       expect(bareOutcomes(items, outcomes)).toEqual(expected);
     }

@@ -113,10 +113,10 @@ describe("an erased subject", () => {
     const node = new ErasingNode(MONTHLY);
     node.apply(putPlan("pro", { p: { max: 20n } }));
     node.apply(assign(ADA, { next: { plan: "pro", from: node.time + 1, anchor: THE_5TH } }));
-    node.budget = 0;
+    node.workLimit = 0;
     node.time++;
     node.step(eraseStep(ADA, "p"));
-    node.budget = 1_000;
+    node.workLimit = 1_000;
     node.pass(0);
     node.step(eraseStep(ADA));
     expect(searchAfterBacklog(node.table, ADA)).toEqual([]);
@@ -128,14 +128,14 @@ describe("a subject that returns at once", () => {
     const node = new ErasingNode({ ...DAILY, max: 1n });
     // From payload format 10 on, only an older period gets its key again.
     node.format = 9;
-    // Even an entry without a budget removes a few rows, so the period needs many draws.
+    // Even an entry without a work limit removes a few rows, so the period needs many draws.
     for (let at = 0; at < 50; at++) node.apply(putGrant("p", ADA, `g${at}`, 1n));
     node.record(ADA, "e", { cost: 60n });
-    node.budget = 0;
+    node.workLimit = 0;
     node.erase(ADA);
     // The second event moves the first ledger from the account to its period's set.
     for (const days of [0, 1]) node.record(ADA, `e${days}`, { cost: 3n, at: node.time - days * DAY_MS });
-    node.budget = 1_000_000;
+    node.workLimit = 1_000_000;
     node.pass(0);
     expect(readRow(node.table, `p:${ADA}:2026-01-10`)).toMatchObject({ used: 3n, overage: 2n });
   });
@@ -258,7 +258,7 @@ describe("an erasure without force that has found no obstacle", () => {
     node.apply({ ...putGrant("p", ADA, "g", 1n), expiry: { afterMs: HOUR_MS } });
     node.apply(assign(ADA, { plan: "pro", next: { plan: undefined, from: node.time + HOUR_MS } }));
     node.count(1n, BOB);
-    node.budget = 0;
+    node.workLimit = 0;
     node.time += HOUR_MS;
     expect([finish(), searchAfterBacklog(node.table, ADA)]).toEqual(["done", []]);
   });

@@ -110,7 +110,7 @@ function run(name: string, fill: Fill, seed: number): void {
   const erasure = node.begin(ADA);
   let partialSteps = 0;
   for (let command = erasure.read(); command !== undefined; command = erasure.read()) {
-    node.budget = prng.pick([0, 1, 1_000]);
+    node.workLimit = prng.pick([0, 1, 1_000]);
     // The first seed leaves the subject alone, so one erasure must remove everything.
     for (let left = seed === 0 ? 0 : prng.between(0, 8); left > 0; left--) {
       send(node, drawCall(prng, ADA, ++node.time), ADA);

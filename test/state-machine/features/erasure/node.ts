@@ -27,7 +27,7 @@ export class ErasingNode extends LimiterNode {
   constructor(settings: Settings) {
     super();
     this.format = defined(NEWEST_FORMAT, "test: a format");
-    this.budget = 1_000_000;
+    this.workLimit = 1_000_000;
     this.apply(putPolicy("p", settings));
   }
 

@@ -20,7 +20,7 @@ import { limiterHistory, usageHistory } from "../../generators/limiter-commands.
 import { MemoryDisk } from "../../kits/memory-disk.ts";
 import { applyBoth } from "../../model/apply-both.ts";
 import { storedOrder } from "../../model/expiry-order.ts";
-import { withBudgets } from "../../model/expiry-trace.ts";
+import { withWorkLimits } from "../../model/expiry-trace.ts";
 import {
   ADD_EVENT_CASES,
   type Counter,
@@ -120,7 +120,7 @@ describe("random histories of usage events", () => {
     for (let seed = 1; seed <= 60; seed++) expectAgreement(seed, eventHistory(seed), reached);
     for (let seed = 61; seed <= 120; seed++) expectAgreement(seed, eventHistory(seed, 40, 6), reached);
     for (let seed = 121; seed <= 160; seed++)
-      expectAgreement(seed, withBudgets(eventHistory(seed, 40, 6), seed), reached);
+      expectAgreement(seed, withWorkLimits(eventHistory(seed, 40, 6), seed), reached);
     expect(
       ADD_EVENT_CASES.filter((name) => !reached.has(name)),
       "never happened",
@@ -155,8 +155,8 @@ describe("random histories of usage events", () => {
 
   it("give the same results as the reference model, however few expired rows each log entry may remove", () => {
     for (let seed = 1; seed <= slowCases(40); seed++) {
-      expectAgreement(seed, withBudgets(eventHistory(seed, 40, 6), seed, 10));
-      expectAgreement(seed, withBudgets(usageHistory(seed, 50, 0, 6), seed));
+      expectAgreement(seed, withWorkLimits(eventHistory(seed, 40, 6), seed, 10));
+      expectAgreement(seed, withWorkLimits(usageHistory(seed, 50, 0, 6), seed));
     }
   });
 

@@ -57,10 +57,10 @@ function applyTwice(table: MemoryTable, command: Command, head: Omit<Payload, "i
   expectEncodable(operation);
   const once: Item = { kind: "command", command };
   const items = [once, once];
-  const budget = (head.format ?? 1) >= 7 ? 50 : undefined;
+  const workLimit = (head.format ?? 1) >= 7 ? 50 : undefined;
   const outcomes = applyPayload(
     table,
-    decodePayload(encodePayload({ ...head, budget, elapsed: 0, items })),
+    decodePayload(encodePayload({ ...head, workLimit, elapsed: 0, items })),
     LIMITS,
   );
   expect(unpackOutcomes(packOutcomes(outcomes), items)).toEqual(outcomes);

@@ -26,7 +26,7 @@ import { webhookHistory } from "../../generators/webhook-commands.ts";
 import { MemoryDisk } from "../../kits/memory-disk.ts";
 import { applyBoth } from "../../model/apply-both.ts";
 import { storedOrder } from "../../model/expiry-order.ts";
-import { withBudgets } from "../../model/expiry-trace.ts";
+import { withWorkLimits } from "../../model/expiry-trace.ts";
 import { ERASURE_CASES } from "../../model/naive-erasure.ts";
 import {
   BLOCK_CASES,
@@ -114,7 +114,12 @@ function expectAgreement(
   const drawn = makeHistory(seed, 50, upgradeAt);
   const history = upgradeAt === 0 ? withRetries(drawn) : drawn;
   // The empty entry removes the overrides of a policy that the last entry has deleted.
-  const last = { ...history.at(-1), elapsed: 0, items: [], budget: history.at(-1)?.budget && 1_000_000 };
+  const last = {
+    ...history.at(-1),
+    elapsed: 0,
+    items: [],
+    workLimit: history.at(-1)?.workLimit && 1_000_000,
+  };
   for (const [at, payload] of [...history, last].entries()) {
     const { outcomes, expected } = applyBoth(table, model, payload, limits);
     const where = `seed ${seed}, entry ${at}`;
@@ -133,9 +138,9 @@ function expectAgreement(
     ...periods.map(({ sweepAt }) => sweepAt),
     ...model.limiter.orphanedTimers.map(({ at }) => at),
   ];
-  // The model does not know when a budget reaches the offset of a reset, which decides how long it outlasts its counter.
+  // The model does not know when a work limit reaches the offset of a reset, which decides how long it outlasts its counter.
   const countStale = (keys: readonly string[]): number =>
-    model.hasBudget ? keys.filter((key) => !model.counters.has(key)).length : 0;
+    model.hasWorkLimit ? keys.filter((key) => !model.counters.has(key)).length : 0;
   const offsets = table
     .rows(LIMIT_STATES)
     .upTo(Number.MAX_SAFE_INTEGER, 1_000)
@@ -224,10 +229,10 @@ describe("the limiter", () => {
   it("matches the reference model, however few expired rows each log entry may remove", () => {
     for (let seed = 1; seed <= slowCases(40); seed++) {
       expectAgreement(seed, WIDE, undefined, 0, (_, entries) =>
-        withBudgets(limiterHistory(seed, entries, 0, 6), seed),
+        withWorkLimits(limiterHistory(seed, entries, 0, 6), seed),
       );
       expectAgreement(seed, WIDE, undefined, 0, (_, entries) =>
-        withBudgets(planHistory(seed, entries, 0, payloadFormat(NEWEST_VERSION)), seed),
+        withWorkLimits(planHistory(seed, entries, 0, payloadFormat(NEWEST_VERSION)), seed),
       );
     }
   });

@@ -320,7 +320,7 @@ describe("the limiter's stored state", () => {
     node.apply(putOverride("p", "a", { max: 7n }));
     expect([oldRows(), node.preview(0n, "e").capacity]).toEqual([1, 5n]);
     expect([node.count(1n, "a").capacity, oldRows()]).toEqual([7n, 0]);
-    // The history of its limits follows, within the same budget.
+    // The history of its limits follows, within the same work limit.
     const history = (): number => node.table.rows(PERIODS).page("p:1", "", 20).length;
     expect([1, 2, 3, 4, 5, 6].map(() => node.apply(add("none", 0n)) && history())).toEqual([
       9, 7, 5, 3, 1, 0,

@@ -32,7 +32,7 @@ class Pair {
 
   apply(operations: readonly Operation[]) {
     const items = operations.map((operation) => item(operation));
-    const payload = { format: 7, elapsed: 0, budget: 100, items, time: 1 } as const;
+    const payload = { format: 7, elapsed: 0, workLimit: 100, items, time: 1 } as const;
     expect(applyPayload(this.lazy, payload, LIMITS)).toEqual(applyPayload(this.eager, payload, LIMITS));
     expect(this.lazy.totals()).toEqual(this.eager.totals());
     this.eager = this.eager.clone();

@@ -1,4 +1,4 @@
-/** No outcome or read depends on the budget of background work, apart from the exceptions in exceptions.ts. */
+/** No outcome or read depends on the work limit of background work, apart from the exceptions in exceptions.ts. */
 
 import { expect, it } from "vitest";
 import { Prng } from "../../../src/base/index.ts";
@@ -52,7 +52,7 @@ const HISTORIES = 36;
 const ERASING_HISTORIES = 9;
 const REBILLING_HISTORIES = 9;
 const AMPLE = 1_000_000;
-/** Repeating a command this often, with a budget of 1, clears any backlog of these histories. */
+/** Repeating a command this often, with a work limit of 1, clears any backlog of these histories. */
 const ATTEMPTS_MAX = 1_000;
 
 const BACKLOGS: Readonly<Record<BackgroundKind, string>> = {
@@ -75,9 +75,9 @@ class Replica {
     this.limits = limits;
   }
 
-  apply(budget: number, items: readonly Item[] = [], head: Partial<PayloadHead> = {}): ItemOutcome[] {
+  apply(workLimit: number, items: readonly Item[] = [], head: Partial<PayloadHead> = {}): ItemOutcome[] {
     const { time } = this.table.totals();
-    const payload = { format: NEWEST_FORMAT, elapsed: 0, time, ...head, budget, items };
+    const payload = { format: NEWEST_FORMAT, elapsed: 0, time, ...head, workLimit, items };
     return applyPayload(this.table, payload, this.limits);
   }
 
@@ -104,14 +104,14 @@ class Replica {
   }
 
   runScript(script: readonly ListedOperation[]): void {
-    this.#repeat((budget) => this.apply(budget, [item(runScript(this.table, script))]));
+    this.#repeat((workLimit) => this.apply(workLimit, [item(runScript(this.table, script))]));
   }
 
   resetClock(resetTo: number): void {
-    this.#repeat((budget) => this.apply(budget, [item({ kind: "resetClock" })], { resetTo }));
+    this.#repeat((workLimit) => this.apply(workLimit, [item({ kind: "resetClock" })], { resetTo }));
   }
 
-  #repeat(attempt: (budget: number) => ItemOutcome[]): void {
+  #repeat(attempt: (workLimit: number) => ItemOutcome[]): void {
     for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++)
       if (
         attempt(Math.min(attempts, 1)).every((one) => one.kind === "command" && one.outcome.kind === "done")
@@ -142,7 +142,7 @@ class Pair {
   run({ script, items, resetTo, time, elapsed, periods }: MixedEntry): boolean {
     const { prompt, starved } = this;
     prompt.apply(AMPLE, [], { time, elapsed });
-    starved.apply(this.#drawBudget(), [], { time, elapsed });
+    starved.apply(this.#drawWorkLimit(), [], { time, elapsed });
     if (haveDiverged(prompt.table, starved.table)) return false;
     if (script !== undefined) {
       for (const replica of [prompt, starved]) replica.runScript(script);
@@ -193,7 +193,7 @@ class Pair {
     for (const kind of Object.keys(backlog)) this.#coverage.note(`backlog of ${kind}`);
   }
 
-  #drawBudget(): number {
+  #drawWorkLimit(): number {
     return this.#prng.chance(0.85) ? 0 : this.#prng.pick([1, 1, 30, 100]);
   }
 
@@ -210,15 +210,15 @@ class Pair {
     const { time } = prompt.table.totals();
     if (expired.size === 0)
       this.#compareReads((replica) => commands.flatMap((one) => dryRuns(replica.resolve(one), time)));
-    const send = (replica: Replica, budget: number): unknown => {
+    const send = (replica: Replica, workLimit: number): unknown => {
       const resolved = items.map((one) =>
         one.kind === "run" ? one : { ...one, command: replica.resolve(one.command) },
       );
-      const outcomes = replica.apply(budget, resolved, { periods });
+      const outcomes = replica.apply(workLimit, resolved, { periods });
       this.#coverage.noteEntry(items, outcomes);
       return outcomes.map((outcome, at) => comparableOutcome(items[at] as Item, outcome, expired));
     };
-    expectEqual(send(starved, this.#drawBudget()), send(prompt, AMPLE), this.where);
+    expectEqual(send(starved, this.#drawWorkLimit()), send(prompt, AMPLE), this.where);
     prompt.apply(AMPLE);
   }
 
