@@ -2,9 +2,9 @@
 
 import type { Prng } from "../../src/base/index.ts";
 import type { Command, Operation, Outcome } from "../../src/state-machine/index.ts";
+import { ClawbackDrawer } from "../state-machine/generators/clawback-commands.ts";
 import { JOB_POLICIES, JobDrawer } from "../state-machine/generators/job-commands.ts";
 import { PlanDrawer } from "../state-machine/generators/plan-commands.ts";
-import { RebillDrawer } from "../state-machine/generators/rebill-commands.ts";
 import { SafeDefaultDrawer, withFlags } from "../state-machine/generators/safe-default-commands.ts";
 import { SlipDrawer } from "../state-machine/generators/slip-commands.ts";
 import { WebhookDrawer } from "../state-machine/generators/webhook-commands.ts";
@@ -26,7 +26,7 @@ interface PlanClientsOptions {
 export class PlanClients {
   readonly #options: PlanClientsOptions;
   readonly #drawer: PlanDrawer;
-  readonly #rebills: RebillDrawer | undefined;
+  readonly #clawbacks: ClawbackDrawer | undefined;
   readonly #safeDefaults: SafeDefaultDrawer | undefined;
   readonly #webhooks: WebhookDrawer | undefined;
   readonly #slips: SlipDrawer | undefined;
@@ -43,7 +43,7 @@ export class PlanClients {
   constructor(options: PlanClientsOptions) {
     this.#options = options;
     this.#drawer = new PlanDrawer(options.prng, START_MS, STEP_MS);
-    this.#rebills = options.profile.rebills ? new RebillDrawer(options.prng) : undefined;
+    this.#clawbacks = options.profile.clawbacks ? new ClawbackDrawer(options.prng) : undefined;
     this.#safeDefaults = options.profile.safeDefaults ? new SafeDefaultDrawer(options.prng) : undefined;
     this.#webhooks = options.profile.lateWebhooks ? new WebhookDrawer(options.prng) : undefined;
     this.#slips = options.profile.slips ? new SlipDrawer(options.prng) : undefined;
@@ -66,8 +66,8 @@ export class PlanClients {
     const operation =
       this.#missing.size > 0 ? prng.pick([...this.#missing]) : this.#drawer.drawInFormat6(this.#time);
     this.#send(this.#safeDefaults ? withFlags(prng, operation) : operation);
-    for (const rebill of this.#rebills?.follow(operation) ?? [])
-      limiters.write({ operation: rebill }, () => undefined);
+    for (const clawback of this.#clawbacks?.follow(operation) ?? [])
+      limiters.write({ operation: clawback }, () => undefined);
     if (this.#safeDefaults !== undefined && this.#missing.size === 0 && prng.chance(0.3))
       for (const one of this.#safeDefaults.draw(this.#time, true)) this.#send(one);
     if (this.#webhooks !== undefined && this.#missing.size === 0 && prng.chance(0.3))

@@ -124,7 +124,7 @@ export interface Profile {
   /** The number of clients that reserve and record usage while a job writes invoices (usage-clients.ts). */
   readonly billers: number;
   /** With `billers`, some voids take back what their grants have paid. */
-  readonly rebills: boolean;
+  readonly clawbacks: boolean;
   /** With `billers`, clients send the flags and dated grants of cluster version 11, and requests that it refuses. */
   readonly safeDefaults: boolean;
   /** Whether billers also send sign-ups twice, and grants that have expired since their `asOf`. */
@@ -234,7 +234,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     hasPorts: false,
     restoresOverrides: false,
     billers: 0,
-    rebills: false,
+    clawbacks: false,
     safeDefaults: false,
     lateWebhooks: false,
     authors: false,
@@ -405,7 +405,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
     restoresOverrides: seed > HUNTING_SEEDS,
     billers: hasInvoices ? 3 : 0,
     upgradeMs,
-    rebills: seed > HUNTING_SEEDS,
+    clawbacks: seed > HUNTING_SEEDS,
     safeDefaults: seed > HUNTING_SEEDS,
     lateWebhooks: seed > HUNTING_SEEDS && seed % 2 === 0,
     authors: seed > HUNTING_SEEDS,

@@ -26,6 +26,7 @@ import {
 import { withHeldAmounts } from "../../src/store/state/held-amounts.ts";
 import { RowReader } from "../../src/store/state/sqlite-rows.ts";
 import { openToRead, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
+import { clawbackHistory } from "../state-machine/generators/clawback-commands.ts";
 import { add, item, remove, set, withRetries } from "../state-machine/generators/commands.ts";
 import { eventHistory } from "../state-machine/generators/event-commands.ts";
 import {
@@ -34,7 +35,6 @@ import {
   usageHistory,
 } from "../state-machine/generators/limiter-commands.ts";
 import { planHistory } from "../state-machine/generators/plan-commands.ts";
-import { rebillHistory } from "../state-machine/generators/rebill-commands.ts";
 import { smallOperation } from "../state-machine/generators/small-commands.ts";
 import { MemoryTable } from "../state-machine/kits/memory-table.ts";
 import { withWorkLimits } from "../state-machine/model/expiry-trace.ts";
@@ -276,7 +276,7 @@ describe.each(rangeEnds(releasesSince(RELEASE_0_7)))(
     it.for<Histories[number]>([
       ...FORMAT_6_HISTORIES,
       ["changes during a backlog of expired holds", expiredHoldsHistory],
-      ["voided credit grants whose usage is billed again", (seed) => rebillHistory(seed, 60)],
+      ["voided credit grants whose usage is billed again", (seed) => clawbackHistory(seed, 60)],
       [
         "retries in other tenants",
         (seed) => withDefaultTenants(withRetries(eventHistory(seed, 40, 6)), seed),

@@ -118,7 +118,15 @@ function compareEntries(
 
 /** Adds the names that the release has for the renamed fields. */
 function withReleasedNames(payload: machine.Payload): machine.Payload {
-  return Object.assign({}, payload, { budget: payload.workLimit });
+  const items = payload.items.map((one) => {
+    if (one.kind !== "command" || one.command.operation.kind !== "grant") return one;
+    const { operation } = one.command;
+    return {
+      ...one,
+      command: { ...one.command, operation: Object.assign({ rebills: operation.clawsBack }, operation) },
+    };
+  });
+  return Object.assign({ budget: payload.workLimit }, payload, { items });
 }
 
 /** The bytes of an entry and of a front end's bundle, and the fingerprints of the commands before and after decoding. */

@@ -73,7 +73,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   hasPorts: { hasPorts: false },
   restoresOverrides: { restoresOverrides: false },
   billers: { billers: 0 },
-  rebills: { rebills: false },
+  clawbacks: { clawbacks: false },
   safeDefaults: { safeDefaults: false },
   lateWebhooks: { lateWebhooks: false },
   authors: { authors: false },

@@ -14,11 +14,11 @@ import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 import { RunningSteps, readTable, searchAfterBacklog } from "../kits/running-steps.ts";
 import { withWorkLimits } from "../model/expiry-trace.ts";
+import { clawbackHistory } from "./clawback-commands.ts";
 import { item, ticketAt, WIDE } from "./commands.ts";
 import { changeExpires, eraseStep, manyPeriods, resolveOperation } from "./erasure-commands.ts";
 import { limiterHistory, putPolicy, usageHistory } from "./limiter-commands.ts";
 import { planHistory } from "./plan-commands.ts";
-import { rebillHistory } from "./rebill-commands.ts";
 
 /** The subject that is erased. It takes the place of `x`, because a search of all rows needs a longer name. */
 export const LEAVER = "ada.lovelace";
@@ -31,7 +31,7 @@ type Entry = Payload & { items: Item[] };
 const FEATURES: readonly (readonly [(seed: number, entries: number) => readonly Entry[], number])[] = [
   [(seed, entries) => planHistory(seed, entries, 0, 7), 1],
   [(seed, entries) => usageHistory(seed, entries, 0, 6), 1],
-  [rebillHistory, 1],
+  [clawbackHistory, 1],
   [(seed, entries) => limiterHistory(seed, entries, 12, 6), 12],
   [(seed, entries) => planHistory(seed, entries, 0, 7), 20],
   [(seed, entries) => usageHistory(seed, entries, 12, 6), 12],

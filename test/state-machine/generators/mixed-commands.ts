@@ -15,6 +15,7 @@ import {
   withTenant,
 } from "../../../src/state-machine/index.ts";
 import { sample } from "../../support/sample.ts";
+import { clawbackHistory } from "./clawback-commands.ts";
 import {
   add,
   asRetry,
@@ -34,7 +35,6 @@ import { eventHistory } from "./event-commands.ts";
 import { addressHistory, limiterHistory, usageHistory } from "./limiter-commands.ts";
 import { anyPeriodHistory } from "./period-commands.ts";
 import { planHistory } from "./plan-commands.ts";
-import { rebillHistory } from "./rebill-commands.ts";
 import { SMALL_KEYS, smallOperation } from "./small-commands.ts";
 
 export const NEWEST_FORMAT: Payload["format"] = NEWEST_FORMATS.payload as Payload["format"];
@@ -59,7 +59,7 @@ const FEATURES: readonly ((seed: number) => readonly Payload[])[] = [
   (seed) => defined(sample(anyPeriodHistory, { seed, numRuns: 1 })[0], "test: one sample"),
   (seed) => usageHistory(seed, ENTRIES, 0, 6),
   (seed) => limiterHistory(seed, ENTRIES, 0, 6),
-  (seed) => rebillHistory(seed, ENTRIES),
+  (seed) => clawbackHistory(seed, ENTRIES),
   emptyHistory,
   (seed) => addressHistory(seed, ENTRIES),
 ];

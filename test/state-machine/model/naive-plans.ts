@@ -57,7 +57,11 @@ export const SUBSCRIPTION_CASES = [
   "notices of low credit",
 ] as const;
 
-export const REBILL_CASES = ["draws rebilled", "rebills refused", "rebills paid by another grant"] as const;
+export const CLAWBACK_CASES = [
+  "draws clawed back",
+  "clawbacks refused",
+  "clawbacks paid by another grant",
+] as const;
 
 /** The rules of payload format 10. */
 export const SAFE_DEFAULT_CASES = [
@@ -173,7 +177,7 @@ export type PlanCase = (
   | typeof RETRY_CASES
   | typeof SAFE_DEFAULT_CASES
   | typeof RARE_SAFE_DEFAULT_CASES
-  | typeof REBILL_CASES
+  | typeof CLAWBACK_CASES
   | typeof PLAN_CASES
   | typeof RARE_PLAN_CASES
   | typeof SUBSCRIPTION_CASES

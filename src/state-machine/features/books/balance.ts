@@ -8,7 +8,7 @@
  *
  * The ledger stores `granted` and `overage`, so `included` is the remainder. A refund undoes overage first, then draws, then included
  * usage. Usage has the highest allowance from its timestamp to the end of the period, so a raise pays earlier overage. So does a new
- * grant in the running period. Only late-raises.ts, rebill.ts, rebill-period.ts and a refund in another fragment move usage off its grant.
+ * grant in the running period. Only late-raises.ts, clawback.ts, rebill-period.ts and a refund in another fragment move usage off its grant.
  */
 
 import { greater, lesser } from "../../../base/index.ts";
@@ -35,7 +35,7 @@ import {
   splitOverages,
   sumOverages,
 } from "./overages.ts";
-import type { Grant, Ledger, Overage, RebilledUsage } from "./types.ts";
+import type { ClawedBackUsage, Grant, Ledger, Overage } from "./types.ts";
 import type { LimitWriter } from "./view.ts";
 
 /** Dated changes split the overage into at most this many spans. The number must be the same on all nodes. */
@@ -430,7 +430,7 @@ export class Balance {
   }
 
   /** Turns a part of the latest draw into included usage and overage. Returns the new overage. */
-  takeBackDraw({ first, last, amount, covered, isBeforeReset }: RebilledUsage): bigint {
+  takeBackDraw({ first, last, amount, covered, isBeforeReset }: ClawedBackUsage): bigint {
     if (amount === 0n) return 0n;
     const ledger = this.#open.edit();
     const unpaid = amount - covered;

@@ -8,7 +8,7 @@ import {
   decodeString,
   wireTuple,
 } from "../../storage/encoding/wire.ts";
-import type { Account, BeforeReset, Claim, Draw, Grant, Ledger, Notice, Overage, Rebilled } from "./types.ts";
+import type { Account, BeforeReset, Claim, Clawback, Draw, Grant, Ledger, Notice, Overage } from "./types.ts";
 
 /** Direct writes to a counter can take the sums of its period beyond 64 bits. */
 export const SUM: Field<bigint> = {
@@ -52,7 +52,7 @@ export const DRAW: Field<Draw> = {
   },
 };
 
-export const REBILLED: Field<Rebilled> = tuple<Rebilled>({ amount: SUM, overage: SUM });
+export const CLAWBACK: Field<Clawback> = tuple<Clawback>({ amount: SUM, overage: SUM });
 
 const OVERAGES = list(tuple<Overage>({ first: COUNT, last: COUNT, amount: SUM }));
 

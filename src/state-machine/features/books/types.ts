@@ -30,7 +30,7 @@ export interface Overage {
 }
 
 /** Usage that a voided grant no longer pays for. */
-export interface RebilledUsage extends Overage {
+export interface ClawedBackUsage extends Overage {
   /** The part that the allowance pays instead. */
   readonly covered: bigint;
   /** Set if the usage was overage that a reset had left due. */
@@ -38,7 +38,7 @@ export interface RebilledUsage extends Overage {
 }
 
 /** The amount that a void has taken back, and the part of it that has become overage. */
-export type Rebilled = Readonly<Record<"amount" | "overage", bigint>>;
+export type Clawback = Readonly<Record<"amount" | "overage", bigint>>;
 
 /** How a period's recorded usage is paid. The rest of it is *included* in the allowance. */
 export interface Ledger {

@@ -19,11 +19,11 @@ import { EntryState } from "../books/entry-state.ts";
 import { type BalanceView, listEndedFragments } from "../books/read-balance.ts";
 import { Backdating, EventReader, openBalance } from "../books/stored-balances.ts";
 import { periodKey } from "../books/subject-periods.ts";
-import { type Grant, LIVE_GRANTS_MAX, type Rebilled } from "../books/types.ts";
+import { type Clawback, type Grant, LIVE_GRANTS_MAX } from "../books/types.ts";
 import { recordChange } from "../changes/records.ts";
 import { CLOCK_SKEW } from "../counters/period-choice.ts";
 import { catchUpSubject } from "../plans/assignments.ts";
-import { planRebilling, type Rebilling, rebill } from "./rebill.ts";
+import { clawBack, type PlannedClawback, planClawback } from "./clawback.ts";
 
 export interface PutGrant extends NamedSubject {
   readonly kind: "grant";
@@ -34,8 +34,8 @@ export interface PutGrant extends NamedSubject {
   readonly expiry?: Expiry | undefined;
   /** When the credit was bought, ms since 1970. A later time than now means now. */
   readonly asOf?: number | undefined;
-  /** For a void: see rebill.ts. */
-  readonly rebills?: boolean;
+  /** For a void: see clawback.ts. */
+  readonly clawsBack?: boolean;
 }
 
 export interface GrantResult {
@@ -43,10 +43,13 @@ export interface GrantResult {
   readonly hasChanged: boolean;
   /** The cluster time, ms since 1970. */
   readonly time: number;
-  readonly rebilled?: Rebilled | undefined;
+  readonly clawback?: Clawback | undefined;
 }
 
-type VoidDecision = GrantResult & { readonly limits: LimitHistory; readonly rebilled: Rebilling | undefined };
+type VoidDecision = GrantResult & {
+  readonly limits: LimitHistory;
+  readonly clawback: PlannedClawback | undefined;
+};
 
 /** A dated grant pays overage up to this many periods after its `asOf`. It must be the same on all nodes. */
 const DATED_PERIODS_MAX = 64;
@@ -102,10 +105,10 @@ export function decideVoid(
   if (known === undefined)
     return { code: "GRANT_NOT_FOUND", detail: "The subject has no grant with this ID." };
   const limits = new LimitHistory(view, owner, workingSet.rows(RULES).override(owner.policy, owner.subject));
-  const rebilled = operation.rebills ? planRebilling(view, limits, known) : undefined;
-  if (typeof rebilled === "string") return conflict(`${rebilled} ${RECIPE}`);
-  const grant = { ...known, left: known.left + (rebilled?.amount ?? 0n), isVoided: true };
-  return { grant, hasChanged: !known.isVoided || grant.left > known.left, time: view.time, limits, rebilled };
+  const clawback = operation.clawsBack ? planClawback(view, limits, known) : undefined;
+  if (typeof clawback === "string") return conflict(`${clawback} ${RECIPE}`);
+  const grant = { ...known, left: known.left + (clawback?.amount ?? 0n), isVoided: true };
+  return { grant, hasChanged: !known.isVoided || grant.left > known.left, time: view.time, limits, clawback };
 }
 
 export function changeGrant(transaction: Transaction, operation: PutGrant): GrantResult | CommandRefusal {
@@ -122,7 +125,7 @@ export function changeGrant(transaction: Transaction, operation: PutGrant): Gran
     recordChange(transaction, { kind: "void", policies, subject, before, after: decision.grant });
     account.putGrant(decision.grant);
     account.store(state);
-    if (decision.rebilled?.amount) rebill(state, decision.limits, decision.rebilled);
+    if (decision.clawback?.amount) clawBack(state, decision.limits, decision.clawback);
     return decision;
   }
   const owner = findOwner(transaction.workingSet, operation, state);

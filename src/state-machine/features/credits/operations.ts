@@ -2,8 +2,8 @@
  * Makes or voids a credit grant.
  *
  *     [37, policy, subject, id, amount?, expiry?, address?, asOf?]
- *     [42, policy, subject, id, nil, expiry?, address?]   a void with `rebills`
- *     result  [grant, hasChanged, time, rebilled?]   see credits/codec.ts
+ *     [42, policy, subject, id, nil, expiry?, address?]   a void with `clawsBack`
+ *     result  [grant, hasChanged, time, clawback?]   see books/codec.ts
  */
 
 import {
@@ -25,21 +25,21 @@ import {
 import { type CommandRefusal, refused } from "../../storage/transaction/transaction.ts";
 import type { Outcome } from "../../types.ts";
 import { utf8Bytes } from "../../validate.ts";
-import { GRANT_ROW, REBILLED } from "../books/codec.ts";
+import { CLAWBACK, GRANT_ROW } from "../books/codec.ts";
 import { changeGrant, type GrantResult, type PutGrant } from "./grant-changes.ts";
 
 const TAG = 37;
-const REBILL_TAG = 42;
+const CLAWBACK_TAG = 42;
 /** An upper bound for the encoded size, apart from the subject and the ID. */
 const FIXED_BYTES = 128;
 
 export const GRANT: Definition<PutGrant> = {
-  tags: [TAG, REBILL_TAG],
+  tags: [TAG, CLAWBACK_TAG],
   bytes: ({ subject, id, address = "" }) => FIXED_BYTES + utf8Bytes(subject + id + address),
   textProblem: ({ policy, subject, id }) => badKey({ key: `${policy}:${subject}` }) ?? badId(id),
   ...tupleCodec<PutGrant>(
-    ({ policy, subject, id, amount, expiry, address, rebills, asOf }) => [
-      rebills ? REBILL_TAG : TAG,
+    ({ policy, subject, id, amount, expiry, address, clawsBack, asOf }) => [
+      clawsBack ? CLAWBACK_TAG : TAG,
       policy,
       wire.wireString(subject),
       wire.wireString(id),
@@ -57,11 +57,11 @@ export const GRANT: Definition<PutGrant> = {
       expiry: wire.decodeOptional(expiry, decodeExpiry),
       ...(wire.isSet(address) && { address: decodeSubject(address) }),
       ...(wire.isSet(asOf) && { asOf: decodeMs(asOf) }),
-      ...(tag === REBILL_TAG && { rebills: true }),
+      ...(tag === CLAWBACK_TAG && { clawsBack: true }),
     }),
   ),
-  fingerprint: ({ policy, subject, address, id, amount, expiry, rebills, asOf }) => [
-    rebills ? "rebill" : "grant",
+  fingerprint: ({ policy, subject, address, id, amount, expiry, clawsBack, asOf }) => [
+    clawsBack ? "rebill" : "grant",
     ...wireParts([policy, address ?? subject, id, amount, encodeExpiry(expiry)]),
     ...(asOf === undefined ? [] : [asOf]),
   ],
@@ -73,12 +73,12 @@ export const GRANT: Definition<PutGrant> = {
 
 export function toGrantOutcome(result: GrantResult | CommandRefusal): Outcome {
   if ("code" in result) return refused(result);
-  const { grant, hasChanged, time, rebilled } = result;
+  const { grant, hasChanged, time, clawback } = result;
   return encodedOutcome([
     GRANT_ROW.encode(grant),
     hasChanged,
     time,
-    ...(rebilled ? [REBILLED.encode(rebilled)] : []),
+    ...(clawback ? [CLAWBACK.encode(clawback)] : []),
   ]);
 }
 
@@ -89,11 +89,11 @@ function decodePositive(value: unknown): bigint {
 }
 
 export function decodeGrantResult(encoded: Uint8Array): GrantResult {
-  const [grant, hasChanged, time, rebilled] = wire.unpackArray(encoded);
+  const [grant, hasChanged, time, clawback] = wire.unpackArray(encoded);
   return {
     grant: GRANT_ROW.decode(grant),
     hasChanged: hasChanged === true,
     time: wire.decodeCount(time),
-    rebilled: wire.decodeOptional(rebilled, REBILLED.decode),
+    clawback: wire.decodeOptional(clawback, CLAWBACK.decode),
   };
 }

@@ -1,5 +1,5 @@
 /**
- * Changes or deletes a plan, or changes a subject's plan and calendar. See plans/codec.ts.
+ * Changes or deletes a plan, or changes a subject's plan and calendar. See rules/plan-codec.ts.
  *
  *     [35, [policy ...], name, limits?]                  result  [subjects, limits before?]
  *     [36, [policy ...], subject, patch, newPeriod?]     result  [assignment before, assignment after, startsPeriod, isIgnored?, isRepeat?]

@@ -28,7 +28,7 @@ export interface StoredPeriod extends PeriodBounds {
   readonly hadCounter: boolean;
   readonly hasReferrals: boolean;
   readonly hasExpired: boolean;
-  /** See credits/types.ts. */
+  /** See books/types.ts. */
   readonly hasLedger: boolean;
   /**
    * The bounds of the paid period, if a late request may have left it in several stored periods, its *fragments*. These have

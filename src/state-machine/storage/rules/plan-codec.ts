@@ -1,5 +1,5 @@
 /**
- *     limits  [[policy, override] ...]                     sorted by policy; see limiter/codec.ts
+ *     limits  [[policy, override] ...]                     sorted by policy; see rules/codec.ts
  *     patch   [plan?, next?, zone?, anchor?]               false removes a field
  */
 

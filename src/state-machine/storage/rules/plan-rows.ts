@@ -1,5 +1,5 @@
 /**
- * Plans, which are all in memory from their first use, and the assignments of subjects. See plans/codec.ts.
+ * Plans, which are all in memory from their first use, and the assignments of subjects. See rules/plan-codec.ts.
  *
  *     plan  [id, limits, subjects]
  */

@@ -2,7 +2,7 @@
  * Policies and overrides, as MessagePack. The policies form one set, and are all in memory from their first use. The
  * overrides of each lineage form another.
  *
- *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?, plans?, hasGrants?, replanned?, erased?]   see limiter/codec.ts for the settings
+ *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?, plans?, hasGrants?, replanned?, erased?]   see rules/codec.ts for the settings
  *     override  [[calendar ...], settings?, newPeriod?, policy?, assignedZone?, assignedAnchor?]   the ID of the policy, unless it is the lineage
  */
 

@@ -70,7 +70,7 @@ function drawCall(prng: Prng, subject: string, time: number): Operation {
     check({ policy: "p", subject, cost: limit.cost }),
     resetSubject("p", subject),
     grant,
-    { ...grant, amount: undefined, ...(prng.chance(0.5) && { rebills: true }) },
+    { ...grant, amount: undefined, ...(prng.chance(0.5) && { clawsBack: true }) },
     putOverride("p", subject, prng.pick([undefined, { max: 8n }, { max: 2n, zone: "Asia/Tokyo" }])),
     { ...assign(subject, { plan: prng.pick(["pro", null]) }), asOf: time - prng.pick([0, DAY_MS]) },
   ]);

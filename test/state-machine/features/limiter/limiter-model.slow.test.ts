@@ -14,12 +14,12 @@ import {
   OFFSET_SUFFIX,
 } from "../../../../src/state-machine/storage/working-set/limit-state-rows.ts";
 import { sized, slowCases } from "../../../support/cases.ts";
+import { clawbackHistory } from "../../generators/clawback-commands.ts";
 import { SMALL, WIDE, withRetries } from "../../generators/commands.ts";
 import { erasureHistory, LEAVER, STAYER } from "../../generators/erasure-history.ts";
 import { jobHistory } from "../../generators/job-commands.ts";
 import { addressHistory, limiterHistory, restoreHistory } from "../../generators/limiter-commands.ts";
 import { DIRECT_SUBJECT, planHistory, SUBJECTS } from "../../generators/plan-commands.ts";
-import { rebillHistory } from "../../generators/rebill-commands.ts";
 import { safeDefaultHistory } from "../../generators/safe-default-commands.ts";
 import { namedPeriodHistory, slipHistory } from "../../generators/slip-commands.ts";
 import { webhookHistory } from "../../generators/webhook-commands.ts";
@@ -38,6 +38,7 @@ import {
 import { bareOutcomes, NaiveModel } from "../../model/naive-model.ts";
 import {
   ASSIGNMENT_CASES,
+  CLAWBACK_CASES,
   JOB_CASES,
   NAMED_PERIOD_CASES,
   PLAN_CASES,
@@ -45,7 +46,6 @@ import {
   RARE_PLAN_CASES,
   RARE_SAFE_DEFAULT_CASES,
   RARE_WEBHOOK_CASES,
-  REBILL_CASES,
   RETRY_CASES,
   SAFE_DEFAULT_CASES,
   SLIP_CASES,
@@ -196,9 +196,9 @@ describe("the limiter", () => {
   it("matches the reference model when prepaid credits are voided and the usage that they paid for is billed again", () => {
     const reached = new Set<string>();
     for (let seed = 1; seed <= slowCases(70); seed++)
-      expectAgreement(seed, WIDE, (name) => reached.add(name), 0, rebillHistory);
+      expectAgreement(seed, WIDE, (name) => reached.add(name), 0, clawbackHistory);
     expect(
-      REBILL_CASES.filter((name) => !reached.has(name)),
+      CLAWBACK_CASES.filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });

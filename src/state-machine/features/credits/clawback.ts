@@ -1,4 +1,7 @@
-/** Takes back what a voided grant has paid in the running paid period. The allowance and other grants pay for it, as for new usage. */
+/**
+ * A *clawback* takes back what a voided grant has paid in the running paid period. The allowance and other grants pay for that usage,
+ * as for new usage. In the API, it is the option `rebill` of a void.
+ */
 
 import { greater, lesser } from "../../../base/index.ts";
 import type { LimitHistory } from "../../storage/period-rows/limit-history.ts";
@@ -8,23 +11,27 @@ import { updateClaims } from "../books/claims.ts";
 import type { EntryState } from "../books/entry-state.ts";
 import { type BalanceView, listEndedFragments, readBalance, storeFragments } from "../books/read-balance.ts";
 import { periodKey } from "../books/subject-periods.ts";
-import type { Grant, Ledger, Rebilled, RebilledUsage } from "../books/types.ts";
+import type { Clawback, ClawedBackUsage, Grant, Ledger } from "../books/types.ts";
 import { readOffset } from "../books/view.ts";
 
 /** A void searches this many draws below a ledger's latest. The number must be the same on all nodes. */
 const SEARCHED_DRAWS_MAX = 100;
 
-export interface Rebilling extends Rebilled {
-  readonly periods: ReadonlyMap<StoredPeriod, readonly RebilledUsage[]>;
+export interface PlannedClawback extends Clawback {
+  readonly periods: ReadonlyMap<StoredPeriod, readonly ClawedBackUsage[]>;
 }
 
 /** Changes nothing. Returns the reason if the draws cannot be taken back. */
-export function planRebilling(view: BalanceView, limits: LimitHistory, grant: Grant): Rebilling | string {
+export function planClawback(
+  view: BalanceView,
+  limits: LimitHistory,
+  grant: Grant,
+): PlannedClawback | string {
   const { time } = view;
   const { owner } = limits;
   const account = new OpenAccount(view.periods, owner);
   const running = view.periods.near(owner, time).findLast(({ from, until }) => from <= time && time < until);
-  const periods = new Map<StoredPeriod, RebilledUsage[]>();
+  const periods = new Map<StoredPeriod, ClawedBackUsage[]>();
   let total = 0n;
   let included = 0n;
   for (const period of [...listEndedFragments(view, limits), running]) {
@@ -64,7 +71,7 @@ export function planRebilling(view: BalanceView, limits: LimitHistory, grant: Gr
 }
 
 /** The grant must be stored as voided, so that it does not pay again. */
-export function rebill(state: EntryState, limits: LimitHistory, { periods }: Rebilling): void {
+export function clawBack(state: EntryState, limits: LimitHistory, { periods }: PlannedClawback): void {
   for (const [period, usage] of periods) {
     const balance = readBalance(state, limits, period);
     let unpaid = 0n;

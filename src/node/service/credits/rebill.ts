@@ -11,8 +11,8 @@ import {
   REBILL_PERIODS_MAX,
   type RebillResult,
 } from "../../../state-machine/index.ts";
+import { nameRange, resolveCounters } from "../limiter/usage-report.ts";
 import { Interrupted, type Reads, readAnswer, type Steps, writeStep } from "../read-steps.ts";
-import { nameRange, resolveCounters } from "./usage-report.ts";
 
 export interface PeriodScan {
   /** A policy with periods, from a linearizable read. */

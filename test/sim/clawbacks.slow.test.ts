@@ -7,7 +7,7 @@ it("billing matches the reference model when voided usage events return the cred
   timeout: 300_000,
 }, () => {
   for (const seed of range(251, sized(251, 253))) {
-    const profile = { limiters: 4, billers: 3, rebills: true, resetEveryMs: 0, syncMs: 0 };
+    const profile = { limiters: 4, billers: 3, clawbacks: true, resetEveryMs: 0, syncMs: 0 };
     expect(() => new World(seed, { length: "short", profile }).run(), `seed ${seed}`).not.toThrow();
   }
 });
