@@ -386,7 +386,8 @@ export class Session {
       throw new CommandError(REDIS_ERRORS.protocolNotInteger);
     if (version !== undefined && version !== "2" && version !== "3")
       throw new CommandError(REDIS_ERRORS.unsupportedProtocol);
-    let [name, token]: (string | undefined)[] = [];
+    let name: string | undefined;
+    let token: string | undefined;
     for (let at = 0; at < options.length; at++) {
       const word = (options[at] ?? "").toUpperCase();
       if (word === "SETNAME" && options[at + 1] !== undefined) name = options[++at];
