@@ -1,5 +1,5 @@
 /**
- * Upgrades a cluster of 2.0.0 behind HAProxy while it bills by the minute and is backed up, and tries the rules of version 12
+ * Upgrades a cluster of 3.0.0 behind HAProxy while it bills by the minute and is backed up, and tries the rules of version 13
  * on the way.
  */
 
@@ -13,7 +13,7 @@ import { listStretches } from "../../src/store/archive/listing.ts";
 import { listFiles, makeFolder, SAVED, startSchedule, stopSchedule } from "../cli/serve/schedule-kit.ts";
 import { raftally } from "../cli/terminal.ts";
 import { requires } from "../support/capability.ts";
-import { checkOutRelease, RELEASE_2_0 } from "../support/released.ts";
+import { checkOutRelease, RELEASE_3_0 } from "../support/released.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
 import { Receiver } from "../support/webhook-receiver.ts";
@@ -81,10 +81,10 @@ async function balance(cluster: ProcessCluster): Promise<string> {
   return balancer.url;
 }
 
-/** Like the systemd service of 2.0.0, the schedule reads only the node on its own machine. */
+/** The schedule reads only the node on its own machine. */
 async function startOldSchedule(folder: string, url: string): Promise<Running> {
   const args = ["backup", folder, "--every", "6h", "--url", url, "--token", OPERATOR];
-  const schedule = startProgram(args, { executable: programOf(RELEASE_2_0) });
+  const schedule = startProgram(args, { executable: programOf(RELEASE_3_0) });
   onTestFinished(() => void schedule.child.kill("SIGKILL"));
   await schedule.until(SAVED);
   return schedule;
@@ -107,11 +107,11 @@ async function expectLiveDigest(cluster: ProcessCluster, folder: string): Promis
   expect(JSON.parse(restored.out).digest).toBe(defined(status.digest, "test: an operator sees it"));
 }
 
-it("the totals, invoices and backups of an application of 2.0.0 are exact through an upgrade behind a load balancer, and the new rules of the state machine wait for the last node", async (context) => {
+it("the totals, invoices and backups of an application of 3.0.0 are exact through an upgrade behind a load balancer, and the new rules of the state machine wait for the last node", async (context) => {
   requires(context, "history", "haproxy");
-  const programs = new Map(NODES.map((id) => [id, programOf(RELEASE_2_0)]));
+  const programs = new Map(NODES.map((id) => [id, programOf(RELEASE_3_0)]));
   const cluster = await startMixed(programs, ["--writes", "forward", ...LONG_TIMEOUTS]);
-  await untilVersion(cluster, RELEASE_2_0.clusterVersion);
+  await untilVersion(cluster, RELEASE_3_0.clusterVersion);
   const admin = operator(cluster);
   const receiver = await Receiver.start();
   receiver.secret = (await admin.webhooks.add(receiver.url)).secret;
@@ -120,7 +120,7 @@ it("the totals, invoices and backups of an application of 2.0.0 are exact throug
   const { token } = await admin.createToken("app", { count: ["tokens:"] });
   await admin.setAccess({});
 
-  const released = await import(`${checkOutRelease(RELEASE_2_0.commit)}/src/client/index.ts`);
+  const released = await import(`${checkOutRelease(RELEASE_3_0.commit)}/src/client/index.ts`);
   const urls = [await balance(cluster)];
   const billing = startBilling(new released.RaftallyClient({ urls, token, timeoutMs: 60_000 }));
   const upgrade = async (id: string): Promise<void> => {
@@ -174,7 +174,7 @@ it("the totals, invoices and backups of an application of 2.0.0 are exact throug
   await context.annotate(JSON.stringify({ calls, invoices: delivered().size }));
   await expectEqualStates(cluster);
   await expectLiveDigest(cluster, folder);
-  // The restore has replayed the whole upgrade, from the backup of 2.0.0.
+  // The restore has replayed the whole upgrade, from the backup of 3.0.0.
   expect(listFiles(folder, ".backup")).toEqual(oldBackups);
   expect(await listBackupFindings(cluster)).toEqual([]);
   expect(await stopSchedule(schedule)).toBe(0);

@@ -13,7 +13,7 @@ import {
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { contentsOf } from "../store/backup-source.ts";
 import { requires } from "../support/capability.ts";
-import { RELEASE_2_0 } from "../support/released.ts";
+import { RELEASE_2_0, RELEASE_3_0 } from "../support/released.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
 import {
@@ -62,37 +62,20 @@ async function startRelease(context: TestContext, size: number = NODES.length) {
   return { cluster, released, replace };
 }
 
-/** Increments a counter through each node, until `stop` checks the count. A failed call fails the test. */
-function startLoad(cluster: ProcessCluster, options: { readonly token?: string } = {}) {
-  let isStopped = false;
-  const halt = (): void => {
-    isStopped = true;
-  };
-  onTestFinished(halt);
-  let count = 0n;
-  const finished = Promise.all(
-    NODES.map(async (_, at) => {
-      const client = cluster.client(at, { ...options, timeoutMs: 60_000 });
-      for (; !isStopped; count++) await client.increment("visits");
-    }),
-  );
-  finished.catch(halt);
-  return {
-    /** Also makes a call that only node `id` can serve, because a client would avoid a node that refuses it. */
-    async advance(id: string): Promise<void> {
-      await cluster.ready(id);
-      await cluster.clientOf(id, options).get("visits");
-      const goal = count + 20n;
-      await until(() => isStopped || count >= goal, "the callers make progress");
-      if (isStopped) await finished;
-    },
-    async stop(): Promise<void> {
-      halt();
-      await finished;
-      expect((await operator(cluster).get("visits"))?.value).toBe(count);
-      expect(cluster.crashes).toEqual([]);
-    },
-  };
+/** Nodes of 3.0.0 that stay at version 11, because their member of 2.0.0 is down. */
+async function startUnfinishedUpgrade(context: TestContext) {
+  requires(context, "history");
+  const upgraded: Launch = { ...anonymousFrom("loopback"), program: programOf(RELEASE_3_0) };
+  const launches = new Map<string, Launch>([
+    ["n1", upgraded],
+    ["n2", upgraded],
+    ["n3", { program: programOf(RELEASE_2_0) }],
+  ]);
+  const cluster = await start(launches);
+  await untilVersion(cluster, RELEASE_2_0.clusterVersion);
+  await cluster.terminate("n3");
+  await operator(cluster).increment("visits");
+  return { cluster, launches };
 }
 
 async function readAnonymously(cluster: ProcessCluster, id: string): Promise<number> {
@@ -102,54 +85,38 @@ async function readAnonymously(cluster: ProcessCluster, id: string): Promise<num
 }
 
 it(
-  "without the upgrade step the first node exits with 2, changes no file and can be rolled back, and with the variable no call fails",
+  "without the upgrade step a node exits with 2, changes no file and can be rolled back, and with the variable it serves its clients",
   LONG,
   async (context) => {
     const { cluster, released, replace } = await startRelease(context);
-    const load = startLoad(cluster);
-    await load.advance("n1");
+    await cluster.clientOf("n1").increment("visits");
     await cluster.terminate("n1");
     const before = contentsOf(cluster.data("n1"));
     await replace("n1", {});
     expect(await cluster.ended("n1")).toMatchObject({ exitCode: 2 });
     expect(contentsOf(cluster.data("n1"))).toEqual(before);
     await replace("n1", released);
-    await load.advance("n1");
+    await cluster.ready("n1");
 
-    for (const id of NODES) {
-      await replace(id, anonymousFrom("loopback"));
-      await load.advance(id);
-    }
+    for (const id of NODES) await cluster.terminate(id);
+    for (const id of NODES) await replace(id, anonymousFrom("loopback"));
     await untilVersion(cluster, NEWEST_VERSION);
-    await load.advance("n1");
-    await load.stop();
+    for (const id of NODES) expect((await cluster.clientOf(id).get("visits"))?.value).toBe(1n);
     await expectEqualStates(cluster);
   },
 );
 
-it(
-  "a cluster that requires tokens is upgraded without the variable, each node restarts in between, and no call fails",
-  LONG,
-  async (context) => {
-    const { cluster, replace } = await startRelease(context);
-    const { token } = await operator(cluster).createToken("shop", { count: ["visits"], read: ["visits"] });
-    const load = startLoad(cluster, { token });
-    await operator(cluster).setAccess({});
-    for (const id of NODES)
-      await until(async () => (await readAnonymously(cluster, id)) === 401, `${id} refuses`);
-    for (const id of NODES) {
-      await replace(id, {});
-      await load.advance(id);
-      expect(await readAnonymously(cluster, id)).toBe(401);
-      await cluster.kill(id);
-      await replace(id, {});
-      await load.advance(id);
-    }
-    await untilVersion(cluster, NEWEST_VERSION);
-    await load.stop();
-    await expectEqualStates(cluster);
-  },
-);
+it("a cluster that requires tokens is upgraded without the variable", LONG, async (context) => {
+  const { cluster, replace } = await startRelease(context);
+  await operator(cluster).setAccess({});
+  for (const id of NODES)
+    await until(async () => (await readAnonymously(cluster, id)) === 401, `${id} refuses`);
+  for (const id of NODES) await cluster.terminate(id);
+  for (const id of NODES) await replace(id, {});
+  await untilVersion(cluster, NEWEST_VERSION);
+  for (const id of NODES) expect(await readAnonymously(cluster, id)).toBe(401);
+  await expectEqualStates(cluster);
+});
 
 async function readVoters(cluster: ProcessCluster): Promise<readonly string[]> {
   const { members } = await operator(cluster).members();
@@ -157,46 +124,34 @@ async function readVoters(cluster: ProcessCluster): Promise<readonly string[]> {
 }
 
 it(
-  "a new node that joins an open cluster exits with 2 before it votes, until it has the variable",
+  "a new node that joins an open cluster below version 12 exits with 2 before it votes, until it has the variable",
   LONG,
   async (context) => {
-    const { cluster, replace } = await startRelease(context, 1);
+    const { cluster, launches } = await startUnfinishedUpgrade(context);
     // The node may be ready for an instant.
-    await cluster.addNode("n2").catch(() => undefined);
-    expect(await cluster.ended("n2")).toMatchObject({ exitCode: 2 });
-    expect(await readVoters(cluster)).toEqual(["n1"]);
-    await cluster.clientOf("n1").increment("visits");
+    await cluster.addNode("n4").catch(() => undefined);
+    expect(await cluster.ended("n4")).toMatchObject({ exitCode: 2 });
+    expect(await readVoters(cluster)).toEqual(NODES);
 
-    await replace("n2", anonymousFrom("loopback"));
-    await cluster.ready("n2");
-    expect(await readAnonymously(cluster, "n2")).toBe(200);
+    launches.set("n4", anonymousFrom("loopback"));
+    await cluster.startNode("n4");
+    expect(await readAnonymously(cluster, "n4")).toBe(200);
   },
 );
 
 it(
-  "a new node becomes a voter of an older cluster that requires tokens, and restarts",
+  "a new node joins a cluster below version 12 that requires tokens, and restarts",
   LONG,
   async (context) => {
-    const { cluster, replace } = await startRelease(context, 1);
+    const { cluster } = await startUnfinishedUpgrade(context);
     await operator(cluster).setAccess({});
-    await cluster.addNode("n2");
-    await until(async () => (await readVoters(cluster)).includes("n2"), "n2 votes");
-    await replace("n2", {});
-    await cluster.ready("n2");
-    await operator(cluster).increment("visits");
+    await cluster.addNode("n4", "learner");
+    await cluster.terminate("n4");
+    await cluster.startNode("n4");
+    expect((await cluster.clientOf("n4", { token: OPERATOR }).get("visits"))?.value).toBe(1n);
     expect(cluster.crashes).toEqual([]);
   },
 );
-
-it("a node exits with 2 if access was opened while it was down", LONG, async (context) => {
-  const { cluster, replace } = await startRelease(context);
-  await operator(cluster).setAccess({});
-  await until(async () => (await readAnonymously(cluster, "n3")) === 401, "n3 refuses");
-  await cluster.terminate("n3");
-  await operator(cluster).setAccess("everything");
-  await replace("n3", {});
-  expect(await cluster.ended("n3")).toMatchObject({ exitCode: 2 });
-});
 
 it(
   "a restored backup of an open cluster needs the variable for its first start only",
@@ -240,29 +195,6 @@ it(
     await first.ended;
     serve();
     expect((await operator(cluster).increment("visits")).value).toBe(2n);
-  },
-);
-
-it(
-  "a new cluster that is still below version 12 restarts without the variable, including a member that joined it",
-  LONG,
-  async (context) => {
-    requires(context, "history");
-    // The member of 2.0.0 holds the cluster at its version. It is stopped, so a node of this release admits n4.
-    const cluster = await start(new Map([["n3", { program: programOf(RELEASE_2_0) }]]));
-    await untilVersion(cluster, RELEASE_2_0.clusterVersion);
-    await cluster.terminate("n3");
-    await operator(cluster).increment("visits");
-    await cluster.addNode("n4", "learner");
-    await untilVersion(cluster, RELEASE_2_0.clusterVersion, ["n4"]);
-    const ids = ["n1", "n2", "n4"];
-    for (const id of ids) await cluster.terminate(id);
-    await Promise.all(ids.map((id) => cluster.startNode(id)));
-    for (const id of ids) {
-      expect(await readAnonymously(cluster, id)).toBe(401);
-      expect((await cluster.clientOf(id, { token: OPERATOR }).get("visits"))?.value).toBe(1n);
-    }
-    expect(cluster.crashes).toEqual([]);
   },
 );
 

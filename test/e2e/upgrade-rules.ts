@@ -1,4 +1,4 @@
-/** Requests that meet the rules of cluster versions 11 and 12, and the result of each before and after the cluster has version 12. */
+/** Requests that meet the rules of cluster versions 11 to 13, and the result of each before and after the cluster has version 13. */
 
 import { send, succeed } from "./every-feature.ts";
 
@@ -128,7 +128,7 @@ export const RULES: readonly Rule[] = [
     grant(s, { expires: inDays(90) }),
     grant(s, { expires: inDays(90.0001) }),
   ]),
-  rule("a grant that has expired since its asOf", "EXPIRY_PASSED", "ok", (s) => [
+  rule("a grant that has expired since its asOf", "ok", "ok", (s) => [
     grant(s, { asOf: inDays(-2), expires: "1d" }),
   ]),
   rule("a shortened window", "ok", "ok", (s) => [
@@ -136,18 +136,41 @@ export const RULES: readonly Rule[] = [
     ["POST /v1/limit", { key: s, max: 1, window: "1h" }],
   ]),
   rule("an increment of a period", "ok", "ok", (s) => [usage(s, {}), increment(periodKey(s), 200)]),
-  rule("a decrement of a period", "ok", "POLICY_CONFLICT", (s) => [
+  rule("a decrement of a period", "POLICY_CONFLICT", "POLICY_CONFLICT", (s) => [
     usage(s, {}),
     increment(periodKey(s), -1),
   ]),
-  rule("a check's refund without usage", "ok", "EVENT_CONFLICT", (s) => [
+  rule("a check's refund without usage", "EVENT_CONFLICT", "EVENT_CONFLICT", (s) => [
     ["POST /v1/limit", { policy: "quota", subject: s, cost: -1, event: "e" }],
   ]),
   rule("a typo in lateEvents", "INVALID_BODY", "INVALID_BODY", () => [
     ["PATCH /v1/policies/quota", { lateEvents: "1s" }],
   ]),
-  rule("a rebill", "UPGRADE_PENDING", "ok", () => [["POST /v1/policies/quota/rebill"]]),
+  rule("a rebill", "ok", "ok", () => [["POST /v1/policies/quota/rebill"]]),
   rule("the history of changes", "ok", "ok", () => [["GET /v1/changes"]]),
+  rule("a confirmation of the rest of a hold", "ok", "EVENT_CONFLICT", (s) => [
+    hold(s, 10),
+    [`POST /v1/counters/${s}/confirm`, { event: "e", by: 7 }],
+    [`POST /v1/counters/${s}/confirm`, { event: "e", by: 3 }],
+  ]),
+  rule("a set of a period without usage", "ok", "POLICY_CONFLICT", (s) => [
+    [`PUT /v1/counters/${periodKey(s)}`, { value: -50 }],
+  ]),
+  rule("an increment of a period with a TTL", "ok", "ok", (s) => [
+    [`POST /v1/counters/${periodKey(s)}/increment`, { expires: "1h" }],
+  ]),
+  rule("a paid trial", "ok", "ok", (s) => [
+    assign(s, { plan: "pro", anchor: inDays(-1), next: { plan: null, from: inDays(13) } }),
+    usage(s, { at: inDays(0.00005) }),
+    assign(s, { plan: "pro", anchor: inDays(0), next: null }),
+    assign(s, { plan: null, asOf: inDays(0) }),
+  ]),
+  rule("a restored override", "UPGRADE_PENDING", "ok", (s) => [
+    [`PUT /v1/policies/${s}`, { max: 9, per: "month" }],
+    ["POST /v1/usage", { policy: s, subject: s, event: "e" }],
+    [`DELETE /v1/policies/${s}`],
+    [`PUT /v1/policies/${s}/subjects/${s}`, { max: 5, deletedPer: "month" }],
+  ]),
 ];
 
 export async function createPolicies(url: string): Promise<void> {

@@ -7,7 +7,6 @@ import { printable } from "../shared/index.ts";
 const TIMEOUT_MS = { min: 2_000, max: 64_000 } as const;
 /** A node that has failed is probed in the background this often, so that a frozen node does not delay every third poll. */
 const PROBE_MS = 5_000;
-const NOT_FOUND = 404;
 
 export interface Connection {
   readonly url: readonly string[];
@@ -28,10 +27,7 @@ interface Failure {
 }
 
 function describeFailure(url: string, error: BadResponse | NoResponse): string {
-  if (error instanceof NoResponse) return error.message;
-  return error.status === NOT_FOUND
-    ? `${url} is older than Raftally 3.0`
-    : `${url}: ${printable(error.message)}`;
+  return error instanceof NoResponse ? error.message : `${url}: ${printable(error.message)}`;
 }
 
 export class LogSources {

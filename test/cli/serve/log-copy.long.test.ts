@@ -16,8 +16,6 @@ import type { ProcessCluster } from "../../../chaos/index.ts";
 import { defined, MetricsText } from "../../../src/base/index.ts";
 import { NodeClient } from "../../../src/client/index.ts";
 import { listLogNames, listStretches } from "../../../src/store/archive/listing.ts";
-import { requires } from "../../support/capability.ts";
-import { checkOutRelease, RELEASE_2_0 } from "../../support/released.ts";
 import { until } from "../../support/until.ts";
 import { raftally } from "../terminal.ts";
 import {
@@ -312,25 +310,5 @@ describe("a backup schedule", { timeout: 600_000 }, () => {
     const after = readAll(folder);
     await startSchedule(folder, [old.node("n1").url], ...flags).until(REFUSED);
     expect(readAll(folder)).toEqual(after);
-  });
-
-  it("makes full backups of a node of 2.0.0, and continues from the last one once the node is upgraded", async (context) => {
-    requires(context, "history");
-    let program: string | undefined = join(checkOutRelease(RELEASE_2_0.commit), "bin/raftally.js");
-    const cluster = await startCluster({ size: 1, launch: () => (program === undefined ? {} : { program }) });
-    const folder = makeFolder();
-    const schedule = startSchedule(folder, cluster.urls);
-    await schedule.until(SAVED);
-    await schedule.until(/older than/);
-    const client = cluster.client();
-    await client.increment("before the upgrade");
-    expect(listLogNames(folder)).toEqual([]);
-    await cluster.terminate("n1");
-    program = undefined;
-    await cluster.startNode("n1");
-    await awaitCopy(cluster, folder);
-    await stopSchedule(schedule);
-    expect(listFiles(folder, ".backup")).toHaveLength(1);
-    expect(await replayAll(folder)).toMatchObject({ counters: 2 });
   });
 });
