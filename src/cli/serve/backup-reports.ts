@@ -35,7 +35,7 @@ export class BackupReporter {
   /** The completion of the backup from which the stored due time was derived; 0 for no backup. */
   #announcedFor: number | undefined;
   #announceDueMs = 0;
-  #hasAnnounceFailed = false;
+  #hasWarned = false;
   #reportDueMs = 0;
   #coverage = { copiedUntil: 0, shippedUntil: 0 };
 
@@ -45,6 +45,7 @@ export class BackupReporter {
 
   onBackupSaved(): void {
     this.#hasSaved = true;
+    this.#hasWarned = false;
     this.#reportDueMs = 0;
   }
 
@@ -78,26 +79,29 @@ export class BackupReporter {
     this.#reportDueMs = 0;
     const { url: urls, token } = connection();
     const reasons: string[] = [];
+    let isRefused = true;
     for (const url of urls) {
       try {
         await this.#storeDueTime(new NodeClient(url, { token }), completedAt, signal);
         this.#announcedFor = completedAt;
-        this.#hasAnnounceFailed = false;
         return;
       } catch (error) {
         if (signal.aborted) return;
+        isRefused &&= isForbidden(error);
         reasons.push(
           `${url} ${error instanceof BadResponse ? `answered ${error.status}` : "did not answer"}`,
         );
       }
     }
-    if (!this.#hasAnnounceFailed)
+    if (isRefused) this.#announcedFor = completedAt;
+    else this.#announceDueMs = performance.now() + RETRY_MS;
+    // Wrong credentials or a cluster that is down fail the backup too, whose message has the remedy.
+    if (this.#hasSaved && !this.#hasWarned)
       terminal.error(
         "(the backup schedule was not recorded, so no alert will fire if the next backup is missed: " +
           `${reasons.join(", ")})`,
       );
-    this.#hasAnnounceFailed = true;
-    this.#announceDueMs = performance.now() + RETRY_MS;
+    this.#hasWarned = this.#hasSaved;
   }
 
   /** The time is sent as a duration, because this machine's clock may differ from the cluster's. */
