@@ -28,6 +28,8 @@ interface SentBackups {
   /** The names of the accepted backups that the directory still has. */
   readonly names: readonly string[];
   readonly latest?: SentBackup | undefined;
+  /** True if the last accepted backup was older than `latest`. */
+  readonly endsWithOlder?: boolean;
 }
 
 export class BackupBacklog implements Backlog<StoredBackup> {
@@ -53,9 +55,13 @@ export class BackupBacklog implements Backlog<StoredBackup> {
     return !this.#sent.names.includes(basename(path));
   }
 
+  /** A command may copy each backup to one fixed name, so the newest is sent again after any older one. */
   async listUnsent(): Promise<readonly StoredBackup[]> {
-    const backups = await listStoredBackups(this.#folder);
-    return backups.filter((backup) => this.isUnsent(backup)).sort(compareNewestFirst);
+    const backups = (await listStoredBackups(this.#folder)).toSorted(compareNewestFirst);
+    const unsent = backups.filter((backup) => this.isUnsent(backup));
+    const last = unsent.at(-1);
+    const endsWithOlder = last === undefined ? this.#sent.endsWithOlder : last !== backups[0];
+    return endsWithOlder ? [...unsent, ...backups.slice(0, 1)] : unsent;
   }
 
   async send(backup: StoredBackup, command: () => Promise<void>): Promise<void> {
@@ -65,12 +71,13 @@ export class BackupBacklog implements Backlog<StoredBackup> {
     await command();
     const completedAt = savedAt + Math.ceil(performance.now() - beganMs);
     let { latest } = this.#sent;
-    if (latest === undefined || compareNewestFirst(backup, latest) <= 0) {
+    const isOlder = latest !== undefined && compareNewestFirst(backup, latest) > 0;
+    if (!isOlder) {
       const time = findBackupTime(this.#folder, manifest);
       latest = { ...backupOrigin(manifest), createdAt, index: manifest.meta.index, time, completedAt };
     }
     const names = this.#sent.names.filter((name) => existsSync(join(this.#folder, name)));
-    this.#sent = { names: [...names, basename(path)], latest };
+    this.#sent = { names: [...new Set([...names, basename(path)])], latest, endsWithOlder: isOlder };
     this.#record.write(this.#sent);
   }
 }
