@@ -40,7 +40,7 @@ export async function withDeadline(
   const failure = commandFailure(
     "The import was stopped, and may be incomplete.",
     `It did not finish within ${formatDuration(timeout)} (--timeout).`,
-    "the same command with a longer --timeout, which resumes the import and counts no row twice",
+    "the same input with a longer --timeout, which resumes the import. With --add, a changed input would count rows twice",
   );
   const exitCode = await explainingErrors(parsed, terminal, "import", () => Promise.reject(failure));
   terminal.exit?.(exitCode);
