@@ -10,15 +10,18 @@ import * as machine from "../../src/state-machine/index.ts";
 import { openToRead } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
 import { item } from "../state-machine/generators/commands.ts";
+import { resolveOperation } from "../state-machine/generators/erasure-commands.ts";
 import { erasureHistory } from "../state-machine/generators/erasure-history.ts";
 import { limiterHistory, usageHistory } from "../state-machine/generators/limiter-commands.ts";
 import { mixedHistory } from "../state-machine/generators/mixed-commands.ts";
 import { planHistory } from "../state-machine/generators/plan-commands.ts";
 import { flagItems, safeDefaultHistory } from "../state-machine/generators/safe-default-commands.ts";
+import { withRebills } from "../state-machine/generators/slip-commands.ts";
 import { Coverage } from "../state-machine/independence/coverage.ts";
 import { runScript } from "../state-machine/independence/reads.ts";
 import { MemoryTable } from "../state-machine/kits/memory-table.ts";
 import { recordBusySubject } from "../state-machine/releases/billing-logs.ts";
+import { toReleasedPayload } from "../state-machine/releases/released-names.ts";
 import { ownSeed, sized } from "../support/cases.ts";
 import { expectEqual } from "../support/equal.ts";
 import { importLatestRelease } from "../support/latest-release.ts";
@@ -116,19 +119,6 @@ function compareEntries(
   }
 }
 
-/** Adds the names that the release has for the renamed fields. */
-function withReleasedNames(payload: machine.Payload): machine.Payload {
-  const items = payload.items.map((one) => {
-    if (one.kind !== "command" || one.command.operation.kind !== "grant") return one;
-    const { operation } = one.command;
-    return {
-      ...one,
-      command: { ...one.command, operation: Object.assign({ rebills: operation.clawsBack }, operation) },
-    };
-  });
-  return Object.assign({ budget: payload.workLimit }, payload, { items });
-}
-
 /** The bytes of an entry and of a front end's bundle, and the fingerprints of the commands before and after decoding. */
 function encode(program: Program, payload: machine.Payload): unknown {
   const bytes = program.encodePayload(payload);
@@ -168,9 +158,9 @@ function comparePayloads(
     );
     const payload = { workLimit: 100, ...given, format: FORMAT, items };
     const where = `seed ${seed}, payload ${at}`;
-    if (!hasFlags) expectEqual(encode(OURS, payload), encode(release, withReleasedNames(payload)), where);
+    if (!hasFlags) expectEqual(encode(OURS, payload), encode(release, toReleasedPayload(payload)), where);
     const flagged = { ...payload, items: flagItems(prng, items) };
-    const expected = readFingerprints(release, release.encodePayload(withReleasedNames(payload)));
+    const expected = readFingerprints(release, release.encodePayload(toReleasedPayload(payload)));
     for (const program of [OURS, release])
       expectEqual(readFingerprints(program, machine.encodePayload(flagged)), expected, where);
     return log.payload(flagged);
@@ -181,8 +171,13 @@ function comparePayloads(
 function drawMixedPayloads(seed: number, coverage: Coverage): machine.Payload[] {
   const [prng, table] = [new Prng(seed), new MemoryTable()];
   const payloads: machine.Payload[] = [];
-  for (const { script, ...drawn } of mixedHistory(seed, table)) {
-    const items = script === undefined ? drawn.items : [item(runScript(table, script)), ...drawn.items];
+  for (const { script, ...drawn } of withRebills(mixedHistory(seed, table), seed, table)) {
+    const own = drawn.items.map((one) =>
+      one.kind === "command" && one.command.operation.kind === "rebill"
+        ? item(resolveOperation(table, one.command.operation, drawn.time ?? 0, () => table.subjectKeys()))
+        : one,
+    );
+    const items = script === undefined ? own : [item(runScript(table, script)), ...own];
     // A `StateDatabase` has the production limits, so outcomes and sessions expire only after long pauses.
     const elapsed = prng.chance(0.1) ? machine.LIMITS.windowMs / 2 : drawn.elapsed;
     const payload = { ...drawn, elapsed, items };

@@ -20,13 +20,7 @@ import {
 } from "../state-machine/generators/limiter-commands.ts";
 import { requires } from "../support/capability.ts";
 import { rangeEnds } from "../support/cases.ts";
-import {
-  checkOutRelease,
-  RELEASE_0_4,
-  RELEASE_0_5,
-  RELEASE_0_6,
-  releasesSince,
-} from "../support/released.ts";
+import { checkOutRelease, RELEASE_0_4, RELEASE_0_5, RELEASE_0_6, RELEASE_3_0 } from "../support/released.ts";
 import { SELF } from "./backup-source.ts";
 import { directory, openSnapshots, openState, prepareSnapshotHome } from "./snapshot-home.ts";
 import { LogMaker, replay } from "./state-log.ts";
@@ -134,12 +128,9 @@ it.for([
   { release: RELEASE_0_4, version: 6, result: "newerFormat", label: "fails as a newer format" },
   { release: RELEASE_0_5, version: 6, result: "restored", label: "succeeds" },
   { release: RELEASE_0_5, version: 7, result: "newerFormat", label: "fails as a newer format" },
-  ...rangeEnds(releasesSince(RELEASE_0_6)).map((release) => ({
-    release,
-    version: NEWEST_VERSION,
-    result: "restored",
-    label: "succeeds",
-  })),
+  { release: RELEASE_0_6, version: NEWEST_VERSION, result: "restored", label: "succeeds" },
+  { release: RELEASE_3_0, version: RELEASE_3_0.clusterVersion, result: "restored", label: "succeeds" },
+  { release: RELEASE_3_0, version: NEWEST_VERSION, result: "newerFormat", label: "fails as a newer format" },
 ])(
   "restoring a backup of cluster version $version with the code of the earlier release $release.version $label",
   async ({ release, version, result }, context) => {

@@ -161,7 +161,7 @@ describe.each([
     });
     expect(await api.get(url(subject))).toMatchObject({ subject, override: { max: 7 } });
     expect(await api.ok("DELETE", url(subject))).toEqual({ changed: true });
-    await api.ok("DELETE", `/v1/counters/${encodeURIComponent(key)}`);
+    await api.ok("DELETE", `/v1/subjects/${encodeURIComponent(subject)}?force=true`);
     expect(await api.counters()).toEqual({});
   });
 

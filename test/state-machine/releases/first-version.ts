@@ -5,12 +5,13 @@ import { commandVersion } from "../../../src/state-machine/index.ts";
 import { requires } from "../../support/capability.ts";
 import { RELEASE_1_1, RELEASE_2_0, RELEASE_3_0, type Release } from "../../support/released.ts";
 import { importRelease } from "../../support/released-paths.ts";
+import { toReleasedCommand } from "./released-names.ts";
 
 async function loadGate(release: Release): Promise<typeof commandVersion> {
   const machine = await importRelease<{ commandVersion: typeof commandVersion }>(release, [
     "src/state-machine/index.ts",
   ]);
-  return machine.commandVersion;
+  return (command) => machine.commandVersion(toReleasedCommand(command));
 }
 
 /** A release's upgrade gate knows only the versions after its oldest peer's. That of release 1.1.0 has all up to 10. */
