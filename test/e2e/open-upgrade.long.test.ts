@@ -64,18 +64,15 @@ async function startRelease(context: TestContext, size: number = NODES.length) {
 
 /** Nodes of 3.0.0 that stay at version 11, because their member of 2.0.0 is down. */
 async function startUnfinishedUpgrade(context: TestContext) {
-  requires(context, "history");
-  const upgraded: Launch = { ...anonymousFrom("loopback"), program: programOf(RELEASE_3_0) };
-  const launches = new Map<string, Launch>([
-    ["n1", upgraded],
-    ["n2", upgraded],
-    ["n3", { program: programOf(RELEASE_2_0) }],
-  ]);
-  const cluster = await start(launches);
-  await untilVersion(cluster, RELEASE_2_0.clusterVersion);
-  await cluster.terminate("n3");
+  const started = await startRelease(context);
+  const { cluster, replace } = started;
+  for (const id of NODES) await cluster.terminate(id);
+  const upgraded = ["n1", "n2"];
+  for (const id of upgraded)
+    await replace(id, { ...anonymousFrom("loopback"), program: programOf(RELEASE_3_0) });
+  for (const id of upgraded) await cluster.ready(id);
   await operator(cluster).increment("visits");
-  return { cluster, launches };
+  return started;
 }
 
 async function readAnonymously(cluster: ProcessCluster, id: string): Promise<number> {
@@ -100,6 +97,7 @@ it(
 
     for (const id of NODES) await cluster.terminate(id);
     for (const id of NODES) await replace(id, anonymousFrom("loopback"));
+    for (const id of NODES) await cluster.ready(id);
     await untilVersion(cluster, NEWEST_VERSION);
     for (const id of NODES) expect((await cluster.clientOf(id).get("visits"))?.value).toBe(1n);
     await expectEqualStates(cluster);
@@ -113,6 +111,7 @@ it("a cluster that requires tokens is upgraded without the variable", LONG, asyn
     await until(async () => (await readAnonymously(cluster, id)) === 401, `${id} refuses`);
   for (const id of NODES) await cluster.terminate(id);
   for (const id of NODES) await replace(id, {});
+  for (const id of NODES) await cluster.ready(id);
   await untilVersion(cluster, NEWEST_VERSION);
   for (const id of NODES) expect(await readAnonymously(cluster, id)).toBe(401);
   await expectEqualStates(cluster);
@@ -127,14 +126,14 @@ it(
   "a new node that joins an open cluster below version 12 exits with 2 before it votes, until it has the variable",
   LONG,
   async (context) => {
-    const { cluster, launches } = await startUnfinishedUpgrade(context);
+    const { cluster, replace } = await startUnfinishedUpgrade(context);
     // The node may be ready for an instant.
     await cluster.addNode("n4").catch(() => undefined);
     expect(await cluster.ended("n4")).toMatchObject({ exitCode: 2 });
     expect(await readVoters(cluster)).toEqual(NODES);
 
-    launches.set("n4", anonymousFrom("loopback"));
-    await cluster.startNode("n4");
+    await replace("n4", anonymousFrom("loopback"));
+    await cluster.ready("n4");
     expect(await readAnonymously(cluster, "n4")).toBe(200);
   },
 );
