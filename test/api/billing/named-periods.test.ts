@@ -203,6 +203,69 @@ describe("a customer with a billing day", () => {
     expect(await listPeriods(api)).toEqual({ rows: [["2030-01@15T000000", 90, 0]], leftOut: 0 });
   });
 
+  /** Leaves a stray of 1 in January, and returns to calendar months. */
+  async function returnAfterStray(at = "2030-01-23T00:00:00Z"): Promise<CreditBench> {
+    const api = await subscribe();
+    await api.ok(...increment({ by: 1 }));
+    await api.passTo(at);
+    await api.ok("DELETE", ACME);
+    return api;
+  }
+
+  it.for(["increment", "event", "increment, event", "event, increment"])(
+    "is billed for the whole month after a return to its calendar, with the writes: %s",
+    async (order) => {
+      const writes = order.split(", ");
+      const api = await returnAfterStray();
+      await api.grant("pack", 20);
+      for (const write of writes)
+        await (write === "event" ? api.record("first", 500) : api.ok(...increment({ by: 500 })));
+      const used = 1 + 500 * writes.length;
+      expect(await listPeriods(api)).toEqual({ rows: [["2030-01", used, used - 120]], leftOut: 0 });
+      await api.passTo("2030-02-04T00:00:00Z");
+      expect(await api.refusal("POST", `${PATH}/increment`, {})).toBe("POLICY_CONFLICT");
+    },
+  );
+
+  it("stays billed for an increment after a return, even if it leaves that calendar again", async () => {
+    const api = await returnAfterStray();
+    expect(await api.refusal("DELETE", PATH)).toBe("POLICY_CONFLICT");
+    await api.ok(...increment({ by: 500 }));
+    await api.passTo("2030-01-26T00:00:00Z");
+    await api.ok("PUT", ACME, { anchor: "2030-01-25" });
+    expect(await listPeriods(api)).toEqual({ rows: [["2030-01", 501, 401]], leftOut: 0 });
+  });
+
+  it("is not billed for a stray that ended before the return to its calendar", async () => {
+    const api = await returnAfterStray("2030-02-01T00:00:00Z");
+    await api.increment(KEY, { by: 1 });
+    expect(await listPeriods(api)).toEqual({ rows: [], leftOut: 1 });
+  });
+
+  it.for([{}, { anchor: "2030-01-05" }])(
+    "can delete the counter of the calendar %j, but not its own",
+    async (calendar) => {
+      const api = await subscribe();
+      const own = await api.ok(...increment({ by: 30, at: NOW, anchor: "2030-01-15" }));
+      const other = await api.ok(...increment({ by: 7, at: NOW, ...calendar }));
+      const path = ({ key }: typeof own): string => `/v1/counters/${encodeURIComponent(`${key}`)}`;
+      expect(await api.refusal("DELETE", path(own))).toBe("POLICY_CONFLICT");
+      await api.ok("DELETE", path(other));
+      expect(await listPeriods(api)).toEqual({ rows: [["2030-01@15T000000", 30, 0]], leftOut: 0 });
+    },
+  );
+
+  it("gets one allowance in the month of a deleted stray", async () => {
+    const api = await subscribe({ expires: "40d" });
+    await api.ok(...increment({ by: 1 }));
+    await api.ok("DELETE", PATH);
+    await api.ok("DELETE", ACME);
+    await api.passTo("2030-01-23T00:00:00Z");
+    await api.record("first", 80);
+    await api.ok(...increment({ by: 80 }));
+    expect(await listPeriods(api)).toEqual({ rows: [["2030-01", 160, 60]], leftOut: 0 });
+  });
+
   it("loses the counter of another calendar by the policy's expiry, or by an erasure", async () => {
     const api = await subscribe({ expires: "40d" });
     await api.ok(...increment({ by: 1 }));

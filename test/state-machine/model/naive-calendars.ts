@@ -113,6 +113,7 @@ export function findLeaving(
   unit: PeriodUnit,
   changes: readonly CalendarChange[],
   name: string,
+  returnedBefore: number,
 ): number | undefined {
   const calendars = changes.flatMap(({ serial, since }, at) => {
     const shared = changes.findLast(({ subject }, index) => index <= at && subject === undefined);
@@ -121,19 +122,20 @@ export function findLeaving(
     return changes[at + 1]?.serial === serial ? [] : { since, zone, anchor: own?.anchor ?? shared?.anchor };
   });
   const named = name.split("@")[1];
-  const position = calendars.findLastIndex(({ zone, anchor }) => {
+  const fits = calendars.map(({ zone, anchor }) => {
     if (anchor === undefined || named === undefined) return anchor === named;
     const time = Date.parse(anchor) - (Date.parse(anchor) % 1_000);
     if (zone === "UTC" || !anchor.includes("T")) return formatAnchor(time, unit) === named;
     const local = periodAt(perOf(unit, "UTC", named), time + 14 * 3_600_000).from;
     return local >= time - 12 * 3_600_000 && formatAnchor(local, unit) === named;
   });
+  const position = calendars.findLastIndex(({ since }, at) => fits[at] && since < returnedBefore);
   const starts = calendars.map(({ since, anchor }, at) =>
     anchor === undefined || anchor === calendars[at - 1]?.anchor
       ? since
       : Math.min(since, Date.parse(anchor)),
   );
-  return position < 0 ? undefined : Math.min(...starts.slice(position + 1));
+  return position < 0 ? undefined : Math.min(...starts.filter((_, at) => at > position && !fits[at]));
 }
 
 /** The period of this name in UTC, by the calendar of the front end. */

@@ -399,7 +399,7 @@ export class NaiveLimiter {
   guard(key: string, write: DirectWrite, now: number): RefusalCode | undefined {
     const policy = this.#findOwner(key, now);
     const isCount = write === "increment" || write === "confirmation";
-    if (policy?.periods.find(key)?.isStray && isCount) return undefined;
+    if (policy !== undefined && this.#isStray(policy, key) && isCount) return undefined;
     if (policy !== undefined && policy.periods.find(key) === undefined) {
       const bounds = this.#estimateBounds(policy, key);
       const isBilled = bounds !== undefined && (!bounds.isLeft || this.#counter(key) !== undefined);
@@ -415,6 +415,25 @@ export class NaiveLimiter {
     if (isOpen && (write === "increment" || write === "confirmation")) return undefined;
     this.#note(DIRECT_WRITES[write]);
     return "POLICY_CONFLICT";
+  }
+
+  /** Whether an owned counter is on no invoice, and may therefore be deleted. */
+  isUnbilled(key: string, now: number): boolean {
+    const policy = this.#findOwner(key, now);
+    if (policy === undefined) return false;
+    if (policy.periods.find(key) !== undefined) return this.#isStray(policy, key);
+    const [name = "", subject = "", periodName = ""] = key.split(":");
+    const { plan, next } = this.plans.subjects.get(subject) ?? {};
+    const isScheduled = next?.anchor !== undefined && this.plans.policiesOf(next.plan ?? plan).includes(name);
+    return !isScheduled && !periodName.includes("~") && this.#estimateBounds(policy, key) === undefined;
+  }
+
+  #isStray(policy: Policy, key: string): boolean {
+    const period = policy.periods.find(key);
+    if (!period?.isStray) return false;
+    const hasReturned = this.#estimateBounds(policy, key, period.until)?.isLeft === false;
+    this.#note("strays whose subject has returned", hasReturned);
+    return !hasReturned;
   }
 
   /** Whether the key names a period of a live policy, from payload format 11. */
@@ -474,6 +493,7 @@ export class NaiveLimiter {
     if (!this.hasSubscriptions || policy === undefined) return;
     this.#now = now;
     const stored = policy.periods.find(change.key);
+    if (stored?.isStray) stored.isStray = this.#isStray(policy, change.key);
     const isExact = stored !== undefined && !stored.isEstimated;
     const found = isExact ? { period: stored, end: stored.until } : this.#estimate(policy, change.key);
     if (found === undefined) return;
@@ -505,14 +525,20 @@ export class NaiveLimiter {
     return period.isStray ? undefined : { period, end: bounds.earliestEnd };
   }
 
-  #estimateBounds({ settings: { unit = "day" } }: Policy, key: string): Estimate | undefined {
+  #estimateBounds(
+    { settings: { unit = "day" } }: Policy,
+    key: string,
+    returnedBefore = NEVER,
+  ): Estimate | undefined {
     const [name = "", subject = "", periodName = ""] = key.split(":");
     const utc = this.isPeriod(key) && !periodName.includes("~") ? findUtcPeriod(unit, periodName) : undefined;
     const calendars = this.#assignments
       .calendars(name, subject)
       .changes.filter((one) => (one.subject ?? subject) === subject);
     const hasShape = calendars.some(({ anchor }) => !anchor !== periodName.includes("@"));
-    const leftAt = this.hasFewerGuesses ? utc && findLeaving(unit, calendars, periodName) : NEVER;
+    const leftAt = this.hasFewerGuesses
+      ? utc && findLeaving(unit, calendars, periodName, returnedBefore)
+      : NEVER;
     if (!utc || !hasShape || leftAt === undefined) return undefined;
     const hoursMs = calendars.some(({ zone = "UTC" }) => zone !== "UTC") ? 3_600_000 : 0;
     const earliestEnd = utc.until - 14 * hoursMs;
@@ -1314,11 +1340,12 @@ export class NaiveLimiter {
   }
 
   #openStored(
-    { periods, history, credits, settings, overrides, changes }: Policy,
+    policy: Policy,
     limit: Extract<Limit, { policy: string }>,
     rule: PolicyRule,
     eras: readonly Era[],
   ): Opened | RefusalCode {
+    const { periods, history, credits, settings, overrides, changes } = policy;
     const { subject, at, event, proposal, running } = limit;
     const now = this.#now;
     const fits = (range: typeof proposal, time: number): boolean =>
@@ -1346,6 +1373,7 @@ export class NaiveLimiter {
       running,
       trialEnd: this.#findTrialEnd(limit.policy, subject, settings),
       isRetired: (key) => this.#read(`retired ${key}`) !== undefined,
+      isStray: (key) => this.#isStray(policy, key),
       isClosed: (period) => open(period).closesAt <= now,
       hasEvent: (period) => event !== undefined && open(period).id?.state !== "free",
     });

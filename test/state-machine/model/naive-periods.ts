@@ -55,7 +55,7 @@ export interface NaivePeriod {
   /** Set if an increment has stored it. Only its key finds it then. */
   readonly isEstimated?: boolean;
   /** Set if an increment has created its counter on a calendar that the subject had left. */
-  readonly isStray?: boolean;
+  isStray?: boolean;
   /** Set once an increment has needed a ledger. A new grant ignores an estimated period without one. */
   hasLedger?: boolean;
   /** The bounds of the paid period, if other stored periods may have some of its usage. */
@@ -90,6 +90,7 @@ export interface PeriodRequest {
   readonly trialEnd: number | undefined;
   /** Whether an erased period had this key. */
   isRetired(key: string): boolean;
+  isStray(key: string): boolean;
   isClosed(period: NaivePeriod): boolean;
   hasEvent(period: NaivePeriod): boolean;
 }
@@ -159,8 +160,7 @@ export class NaivePeriods {
     now: number,
   ): NaivePeriod | undefined {
     const known = this.#list(base).find((period) => period.key === key);
-    if (known !== undefined || bounds === undefined || this.find(key)?.isStray)
-      return known ?? this.find(key);
+    if (known !== undefined || bounds === undefined) return known ?? this.find(key);
     const period = adoptedPeriod(base, key, bounds, NEVER);
     this.add(period, now);
     return period;
@@ -330,7 +330,7 @@ export class NaivePeriods {
       const key = `${request.base}:${name}`;
       const counter = this.#counter(key);
       if (counter === undefined || known.some((period) => period.key === key)) continue;
-      const isStray = this.find(key)?.isStray === true;
+      const isStray = request.isStray(key);
       this.#note("strays that a check passed over", isStray);
       if (isStray) continue;
       const bounds = proposal.inferred.find((period) => period.name === name);
@@ -366,7 +366,7 @@ export class NaivePeriods {
       namedSince < this.#removedUntil ||
       (proposal.mayCollide && this.#mayHaveLost({ from: namedSince, until: time + 1 }, now));
     let key = mayRepeat && this.#removedUntil <= time ? `${plain}~${from}` : plain;
-    const taken = [...known, ...this.stored].map((period) => period.key);
+    const taken = [...known, ...this.stored].filter(({ isStray }) => !isStray).map((period) => period.key);
     this.#note("erased names avoided", isRetired(key));
     for (let number = proposal.serial; taken.includes(key) || this.#counter(key) || isRetired(key); number++)
       key = `${plain}~${number}`;

@@ -162,6 +162,8 @@ export const NAMED_PERIOD_CASES = [
 /** The simulator runs too briefly for these. */
 export const RARE_NAMED_PERIOD_CASES = [
   "strays that a check passed over",
+  "strays whose subject has returned",
+  "counters on no invoice deleted",
   "increments of a closed period without a row refused",
 ] as const;
 

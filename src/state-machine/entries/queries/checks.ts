@@ -13,6 +13,7 @@ import { PERIODS } from "../../storage/period-rows/period-rows.ts";
 import { PLANS } from "../../storage/rules/plan-rows.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import { namesPeriod, refuseDirectWrite } from "../../storage/transaction/direct-writes.ts";
+import { isStray } from "../../storage/transaction/estimated-periods.ts";
 import { refused } from "../../storage/transaction/transaction.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { AsEntry, Outcome } from "../../types.ts";
@@ -97,6 +98,7 @@ function preview(
     id: (key, id) => (view.counter(key) === undefined ? FREE : storedId(workingSet, key, id)),
     refuseWrite: (counter, write) => refuseDirectWrite(workingSet, view, counter, write),
     isPeriod: (key) => namesPeriod(workingSet, view.behavior, key),
+    isStray: (key) => isStray(workingSet, view, key),
     state: (key, at = time) => liveState(workingSet, key, at),
   };
   const { operation } = command;

@@ -60,13 +60,13 @@ function decodeNamedPeriod(value: unknown): NamedPeriod {
   return { subject: decodeSubject(subject), name, inferred };
 }
 
-/** Stores nothing. Returns undefined if the period is not stored, and lacks a counter or bounds. */
+/** Stores nothing. Returns undefined if the period is not stored, and lacks a counter or bounds. No bounds are inferred for a stray. */
 export function findNamedPeriod(
   view: AdoptionView,
   owner: PolicySubject,
   { name, inferred }: NamedPeriod,
 ): StoredPeriod | undefined {
   const stored = view.periods.period(owner, name);
-  if (stored?.isEstimated === false || stored?.isStray || inferred === undefined) return stored;
+  if (stored?.isEstimated === false || inferred === undefined) return stored;
   return adoptCounter(view, owner, { name, ...inferred }) ?? stored;
 }

@@ -3,10 +3,12 @@
  *
  * Old code can keep incrementing calendar months after a subject has got a billing day. Such a counter looks like one from before
  * the change, which the subject's events continue. Only its creation tells them apart, so its period is stored as a *stray*: no
- * check adopts it, no ledger pays for it, and reports leave it out.
+ * check adopts it, no ledger pays for it, and reports leave it out. If the subject returns to that calendar before the period's
+ * end, the whole counter is billed, because the subject's own increments continue it.
  */
 
 import { defined } from "../../../base/index.ts";
+import type { PeriodKey } from "../../storage/period-rows/period-rows.ts";
 import { splitPeriodKey } from "../../storage/transaction/direct-writes.ts";
 import { estimateBounds } from "../../storage/transaction/estimated-periods.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
@@ -30,4 +32,10 @@ export function storeNewPeriod(transaction: Transaction, key: string): void {
   if (bounds === undefined || (expiresAt === undefined && !bounds.isReplaced)) return;
   const period = defined(estimatePeriod(state, split, bounds), "periods: the counter exists");
   state.putPeriod(split, { ...period, isStray: bounds.isReplaced });
+}
+
+/** Follows an increment. Usage on the subject's own calendar must stay billed, even if the subject leaves that calendar again. */
+export function reclaimStray(state: EntryState, key: PeriodKey): void {
+  const stored = state.periods.period(key, key.name);
+  if (stored?.isStray && !state.isStray(key)) state.putPeriod(key, { ...stored, isStray: false });
 }

@@ -2,11 +2,12 @@
 
 import type { Behavior } from "../../behavior.ts";
 import type { Wire } from "../../storage/encoding/wire.ts";
-import { PERIODS, type PeriodRows } from "../../storage/period-rows/period-rows.ts";
+import { PERIODS, type PeriodKey, type PeriodRows } from "../../storage/period-rows/period-rows.ts";
 import type { Referral, StoredPeriod } from "../../storage/period-rows/types.ts";
 import { PLANS, type PlanRows } from "../../storage/rules/plan-rows.ts";
 import type { PolicySubject } from "../../storage/rules/types.ts";
 import type { DirectWrite, WrittenCounter } from "../../storage/transaction/direct-writes.ts";
+import { isStray } from "../../storage/transaction/estimated-periods.ts";
 import { NEVER } from "../../storage/transaction/expiry.ts";
 import type { OpenCounter } from "../../storage/transaction/open-counters.ts";
 import { changedTo, nextRevision } from "../../storage/transaction/results.ts";
@@ -63,6 +64,10 @@ export class EntryState implements LimitView, LimitWriter {
 
   isPeriod(key: string): boolean {
     return this.#transaction.isPeriod(key);
+  }
+
+  isStray(key: PeriodKey): boolean {
+    return isStray(this.#transaction.workingSet, this, key);
   }
 
   counter(key: string): ReturnType<LimitView["counter"]> {

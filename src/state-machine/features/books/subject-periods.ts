@@ -171,7 +171,7 @@ export class SubjectPeriods {
     for (const name of isStored ? nearby : [own, ...nearby]) {
       const counter = this.#view.counter(periodKey(this.#owner, name));
       if (counter === undefined || this.#named(name) !== undefined) continue;
-      if (this.#view.periods.period(this.#owner, name)?.isStray) continue;
+      if (this.#view.isStray({ ...this.#owner, name })) continue;
       const bounds = inferred.find((one) => one.name === name);
       if (bounds === undefined) return false;
       this.unstored.push(
@@ -220,8 +220,9 @@ export class SubjectPeriods {
       if (mayLackRow || removedUntil > Math.max(0, namedSince)) name = `${name}~${from}`;
     }
     const tombstones = this.#view.behavior.retiresErasedNames ? TOMBSTONES_MAX : 0;
+    // A stray was on no invoice, so its name is free once its counter is deleted.
     const isTaken = (tried: number): boolean =>
-      (this.#named(name) ?? this.#view.periods.period(this.#owner, name)) !== undefined ||
+      (this.#named(name) ?? this.#view.periods.period(this.#owner, name))?.isStray === false ||
       this.#view.counter(periodKey(this.#owner, name)) !== undefined ||
       (tried < tombstones && this.#view.state(tombstoneKey(this.#owner, name)) !== undefined);
     for (let tried = 0; isTaken(tried); tried++) name = `${proposal.name}~${proposal.serial + tried}`;

@@ -1,6 +1,7 @@
 /** What meters and ledgers may read and write. `EntryState` implements both interfaces, and a dry run only the view. */
 
 import type { HistoryView } from "../../storage/period-rows/limit-history.ts";
+import type { PeriodKey } from "../../storage/period-rows/period-rows.ts";
 import type { Referral, StoredPeriod } from "../../storage/period-rows/types.ts";
 import type { PolicySubject } from "../../storage/rules/types.ts";
 import type { DirectWrite, WrittenCounter } from "../../storage/transaction/direct-writes.ts";
@@ -36,6 +37,7 @@ export interface LimitView extends HistoryView {
   /** See `CounterTransaction`. */
   refuseWrite(counter: WrittenCounter, write: DirectWrite): CommandRefusal | undefined;
   isPeriod(key: string): boolean;
+  isStray(key: PeriodKey): boolean;
   /** @param time - hides the row if it is due by this time instead. */
   state(key: string, time?: number): LimitState | undefined;
 }

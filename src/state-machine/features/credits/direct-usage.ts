@@ -8,7 +8,7 @@ import { splitPeriodKey } from "../../storage/transaction/direct-writes.ts";
 import { estimateBounds } from "../../storage/transaction/estimated-periods.ts";
 import type { DirectUsage } from "../../storage/transaction/open-counters.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
-import { storeNewPeriod } from "../billing/new-periods.ts";
+import { reclaimStray, storeNewPeriod } from "../billing/new-periods.ts";
 import { updateClaims } from "../books/claims.ts";
 import { EntryState } from "../books/entry-state.ts";
 import { openBalance } from "../books/stored-balances.ts";
@@ -28,6 +28,7 @@ function pay(transaction: Transaction, usage: DirectUsage): void {
   const { policy, name } = owner;
   const state = new EntryState(transaction);
   const stored = state.periods.exactPeriod(owner, name);
+  if (stored === undefined) reclaimStray(state, owner);
   const found = stored ? { period: stored, earliestEnd: stored.until } : estimate(transaction, owner, usage);
   if (found === undefined) return;
   const { period, earliestEnd } = found;

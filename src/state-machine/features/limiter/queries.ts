@@ -9,6 +9,7 @@ import { type OverridePage, RULES } from "../../storage/rules/rule-rows.ts";
 import { nextStamp } from "../../storage/rules/rules.ts";
 import type { Override, Policy } from "../../storage/rules/types.ts";
 import { splitPeriodKey } from "../../storage/transaction/direct-writes.ts";
+import { isStray } from "../../storage/transaction/estimated-periods.ts";
 import { refused } from "../../storage/transaction/transaction.ts";
 import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
@@ -78,10 +79,14 @@ export function readOverrides(workingSet: WorkingSet, query: Query<"overrides">)
 }
 
 export function readClaims(workingSet: WorkingSet, query: Query<"claims">, time: number): Answer<"claims"> {
+  const now = { time, behavior: findBehavior(query.format) };
   const isSkipped = (key: string): boolean => {
     const split = splitPeriodKey(workingSet, key);
-    const period = split && workingSet.rows(PERIODS).period(split, split.name);
-    return period !== undefined && (period.isStray || (query.skipsStored === true && !period.isEstimated));
+    if (split === undefined) return false;
+    if (isStray(workingSet, now, split)) return true;
+    return (
+      query.skipsStored === true && workingSet.rows(PERIODS).exactPeriod(split, split.name) !== undefined
+    );
   };
   const keys = query.keys.filter((key) => workingSet.read(key) !== undefined && !isSkipped(key));
   const claim = (key: string): LimitState | undefined => liveState(workingSet, stateKey(key, "claim"), time);

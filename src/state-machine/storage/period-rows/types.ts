@@ -23,7 +23,7 @@ export interface StoredPeriod extends PeriodBounds {
   readonly isInferred: boolean;
   /** See estimated-periods.ts. Such a period is inferred, and has a ledger or an expiry, or is a stray. */
   readonly isEstimated: boolean;
-  /** See new-periods.ts. A stray keeps its estimated bounds, and has no ledger. */
+  /** See new-periods.ts. A stray has no ledger. Its subject may have returned since, so ask the function `isStray`. */
   readonly isStray: boolean;
   readonly hadCounter: boolean;
   readonly hasReferrals: boolean;

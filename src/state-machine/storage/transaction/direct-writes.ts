@@ -9,7 +9,7 @@ import type { RulesTime } from "../rules/plan-calendars.ts";
 import { RULES } from "../rules/rule-rows.ts";
 import type { PolicySubject } from "../rules/types.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
-import { estimateBounds } from "./estimated-periods.ts";
+import { estimateBounds, isStray, isUnbilled } from "./estimated-periods.ts";
 import type { OpenCounter } from "./open-counters.ts";
 
 /** A change of a counter without a check of its policy. `count` is an increment, or the confirmation of a hold. */
@@ -102,7 +102,8 @@ export function refuseDirectWrite(
   if (write === "count") return hasClosed(workingSet, now, split, counter) ? REFUSALS.count : undefined;
   // A string or a hash from before the policy has no usage, and makes the checks of its period fail until it is deleted.
   if (write === "delete" && counter.small !== undefined) return undefined;
-  return hasPeriodName(split) ? REFUSALS[write] : undefined;
+  if (!hasPeriodName(split)) return undefined;
+  return write === "delete" && isUnbilled(workingSet, now, split) ? undefined : REFUSALS[write];
 }
 
 /** A counter on another calendar than its subject's is on no invoice, so it never closes. */
@@ -114,7 +115,8 @@ function hasClosed(
 ): boolean {
   if (split.policy.closings.every(({ lateMs }) => lateMs === undefined)) return false;
   const stored = workingSet.rows(PERIODS).period(split, split.name);
-  if (stored !== undefined) return !stored.isStray && isClosed(split, stored.nominalUntil, now);
+  if (stored !== undefined)
+    return isClosed(split, stored.nominalUntil, now) && !isStray(workingSet, now, split);
   // No estimate ends before the period does in UTC, so most increments need not read the subject's calendars.
   const { unit } = split.policy.settings;
   const utc = unit && parseUtcPeriod(unit, split.name);

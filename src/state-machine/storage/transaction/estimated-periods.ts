@@ -4,7 +4,7 @@
  * any counter without a stored period. The first check near it stores those bounds, and keeps its ledger.
  */
 
-import type { PeriodKey } from "../period-rows/period-rows.ts";
+import { PERIODS, type PeriodKey } from "../period-rows/period-rows.ts";
 import { parseAnchorTime } from "../periods/anchor-time.ts";
 import { findAnchorOffset, parseUtcPeriod } from "../periods/period-names.ts";
 import type { PeriodUnit } from "../periods/periods.ts";
@@ -29,11 +29,15 @@ export interface EstimatedBounds {
   readonly isReplaced: boolean;
 }
 
-/** Returns undefined if none of the subject's calendars can have the name. */
+/**
+ * Returns undefined if none of the subject's calendars can have the name.
+ * @param returnedBefore - ignores a return to the name's calendar from this time on.
+ */
 export function estimateBounds(
   workingSet: WorkingSet,
   now: RulesTime,
   key: PeriodKey,
+  returnedBefore: number = Number.POSITIVE_INFINITY,
 ): EstimatedBounds | undefined {
   const { policy, name } = key;
   const { unit } = policy.settings;
@@ -42,7 +46,7 @@ export function estimateBounds(
   const override = findOverrideAt(workingSet.rows(RULES), workingSet.rows(PLANS), key, now);
   const changes = override === undefined ? policy.calendars : [...policy.calendars, ...override.calendars];
   const replacedAt = now.behavior.ownsNamedPeriods
-    ? findReplacement(key, unit, mergeCalendars(policy, override))
+    ? findReplacement(key, unit, mergeCalendars(policy, override), returnedBefore)
     : changes.some(({ anchor }) => (anchor !== undefined) === name.includes("@"))
       ? Number.POSITIVE_INFINITY
       : undefined;
@@ -51,6 +55,22 @@ export function estimateBounds(
   const earliestEnd = utc.until - aheadMs;
   if (replacedAt === undefined || from < 0) return undefined;
   return { from, until: utc.until + behindMs, earliestEnd, isReplaced: replacedAt < earliestEnd };
+}
+
+/** See new-periods.ts. A period stops being a stray if its subject returns to its calendar before its end. */
+export function isStray(workingSet: WorkingSet, now: RulesTime, key: PeriodKey): boolean {
+  const stored = workingSet.rows(PERIODS).period(key, key.name);
+  return stored?.isStray === true && estimateBounds(workingSet, now, key, stored.until)?.isReplaced !== false;
+}
+
+/** Whether no invoice has the counter. In doubt, as with a suffix or a scheduled anchor, it counts as billed. */
+export function isUnbilled(workingSet: WorkingSet, now: RulesTime, key: PeriodKey): boolean {
+  const { policy, name } = key;
+  const { unit } = policy.settings;
+  if (workingSet.rows(PERIODS).period(key, name) !== undefined) return isStray(workingSet, now, key);
+  const override = findOverrideAt(workingSet.rows(RULES), workingSet.rows(PLANS), key, now);
+  if (unit === undefined || name.includes("~") || override?.scheduled !== undefined) return false;
+  return !mergeCalendars(policy, override).some((calendar) => mayHaveName(calendar, unit, name));
 }
 
 function isUtc({ zone = "UTC" }: Calendar): boolean {
@@ -62,13 +82,17 @@ function findReplacement(
   { policy, name }: PeriodKey,
   unit: PeriodUnit,
   calendars: readonly CalendarChange[],
+  returnedBefore: number,
 ): number | undefined {
   let replacedAt = Number.POSITIVE_INFINITY;
   for (let at = calendars.length - 1; at >= 0; at--) {
     const calendar = calendars[at] as CalendarChange;
-    if (mayHaveName(calendar, unit, name)) return replacedAt;
-    const { anchor = "" } = calendar;
     const since = changeTime(policy, calendar);
+    if (mayHaveName(calendar, unit, name)) {
+      if (since < returnedBefore) return replacedAt;
+      continue;
+    }
+    const { anchor = "" } = calendar;
     // A new anchor in the past applies from its own time on.
     const anchoredAt = anchor === calendars[at - 1]?.anchor ? undefined : parseAnchorTime(anchor);
     replacedAt = Math.min(replacedAt, since, anchoredAt ?? since);
