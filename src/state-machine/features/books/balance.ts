@@ -489,7 +489,7 @@ export class Balance {
     ledger.resetOverage = this.#ledger.overage;
   }
 
-  store(writer: LimitWriter, period: StoredPeriod): void {
+  storeLedger(writer: LimitWriter, period: StoredPeriod): void {
     const open = this.#open;
     const carried = (this.#recorded !== 0n && this.#carried) || undefined;
     const carriedAfter = (this.#recorded !== 0n && this.#carriedAfter) || undefined;
@@ -497,7 +497,7 @@ export class Balance {
     if (carriedAfter !== this.#ledger.carriedAfter) open.edit().carriedAfter = carriedAfter;
     if (open.isEdited && this.#datesOverage)
       open.edit().overages = this.debt > 0n ? this.#debtSpans() : undefined;
-    open.store(writer, period);
+    open.storeLedger(writer, period);
   }
 
   get #grants(): readonly Grant[] {

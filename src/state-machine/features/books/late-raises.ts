@@ -5,13 +5,11 @@
 
 import { greater, lesser } from "../../../base/index.ts";
 import type { Allowance } from "../../storage/period-rows/limit-history.ts";
-import { closingTime } from "../../storage/rules/closing.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
 import type { Balance, Spending } from "./balance.ts";
-import { updateClaims } from "./claims.ts";
-import { EntryState } from "./entry-state.ts";
-import { type EventReader, openBalance, storeSubjectFragments, type Usage } from "./stored-balances.ts";
+import { Customer } from "./customer.ts";
+import type { EventReader, Usage } from "./stored-balances.ts";
 import { periodKey } from "./subject-periods.ts";
 
 /** A period's end and its latest reset cut its usage into four parts, each with its own allowance. This is their order in the draws. */
@@ -31,40 +29,35 @@ export function prepareCreditReturn(
   since: number,
 ): () => void {
   const { workingSet, totals } = transaction;
-  const state = new EntryState(transaction);
   const times = [since, totals.time];
   const listOpen = () =>
     policies.flatMap((name) => {
       const policy = workingSet.rows(RULES).policy(name);
       if (!policy?.hasGrants) return [];
-      const owner = { policy, subject };
-      return state.periods
-        .nearAny(owner, times)
-        .filter(
-          (period) => period.hasLedger && closingTime(policy.closings, period.nominalUntil) > state.time,
-        )
+      const customer = new Customer(transaction, { policy, subject });
+      return customer
+        .openPeriods(times)
+        .filter(({ hasLedger }) => hasLedger)
         .sort((a, b) => a.from - b.from)
-        .map((period) => ({ owner, period, key: periodKey(owner, period.name) }));
+        .map((period) => ({ customer, period, key: periodKey(customer.owner, period.name) }));
     });
   const earlier = new Map<string, Spending | undefined>();
-  for (const { owner, period, key } of listOpen())
-    earlier.set(key, openBalance(workingSet, state, owner, period).describeSpending());
+  for (const { customer, period, key } of listOpen())
+    earlier.set(key, customer.balance(period).describeSpending());
   return () => {
     reader.resetLimit();
-    for (const { owner, period, key } of listOpen()) {
-      const balance = openBalance(workingSet, state, owner, period);
+    for (const { customer, period, key } of listOpen()) {
+      const balance = customer.balance(period);
       const before = earlier.get(key);
       const after = balance.describeSpending();
       if (!before || !after || formatAllowances(before) === formatAllowances(after)) continue;
       const firstChange = Math.min(
         ...[before, after].map(({ own, until }) => Math.min(own[1]?.since ?? until, until)),
       );
-      const { events } = reader.read(state, key, Math.min(since, firstChange));
+      const { events } = reader.read(customer.state, key, Math.min(since, firstChange));
       returnDifference(balance, divide(before, events, since), divide(after, events, since));
       if (balance.granted === after.granted) continue;
-      updateClaims(state, owner, period.name, balance);
-      balance.store(state, period);
-      storeSubjectFragments(transaction, owner, times);
+      customer.change(period, balance, { claims: true, fragments: times });
     }
   };
 }

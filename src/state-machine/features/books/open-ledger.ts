@@ -61,7 +61,7 @@ export class OpenLedger {
   }
 
   /** @param period - stored if the ledger is the period's first. */
-  store(writer: LimitWriter, period: StoredPeriod): void {
+  storeLedger(writer: LimitWriter, period: StoredPeriod): void {
     const { view, owner } = this.history;
     if (this.#edited !== undefined) {
       // Another period of the same check may have stored the account, so it is read again. With grants, `decide` refuses such a check.

@@ -8,9 +8,13 @@ import type { PaidPeriod } from "./allowances.ts";
 import { Balance, type Fragments, type Sharing } from "./balance.ts";
 import { listNotified } from "./notifier.ts";
 import { periodKey } from "./subject-periods.ts";
-import { type LimitView, type LimitWriter, readOffset } from "./view.ts";
+import { type LimitView, readOffset } from "./view.ts";
 
 export type BalanceView = Pick<LimitView, "behavior" | "time" | "periods" | "counter" | "state">;
+
+export function readAllowance(limits: LimitHistory, period: PaidPeriod): bigint {
+  return limits.forPeriod(period).maxBefore(period.until);
+}
 
 /** @param recorded - the usage before a settlement, if the counter has that settlement and the ledger does not yet. */
 export function readBalance(
@@ -18,8 +22,9 @@ export function readBalance(
   limits: LimitHistory,
   period: PaidPeriod,
   recorded?: bigint,
+  max: bigint = readAllowance(limits, period),
 ): Balance {
-  return readFragment(view, limits, period, { recorded, sharing: readSharing(view, limits, period) });
+  return readFragment(view, limits, period, { max, recorded, sharing: readSharing(view, limits, period) });
 }
 
 export function readSharing(
@@ -36,7 +41,11 @@ export function readSharing(
 }
 
 /** The open periods near these times that share an allowance, newest first. */
-function listSharing(view: BalanceView, limits: LimitHistory, times: readonly number[]): StoredPeriod[] {
+export function listSharing(
+  view: BalanceView,
+  limits: LimitHistory,
+  times: readonly number[],
+): StoredPeriod[] {
   const near = view.periods.nearAny(limits.owner, times);
   return near.filter((period) => isSharing(view, limits, period)).sort((a, b) => b.from - a.from);
 }
@@ -49,37 +58,6 @@ export function listEndedFragments(view: BalanceView, limits: LimitHistory): Sto
       ({ until, paidUntil = 0, spillUntil = 0 }) => until <= time && time < Math.max(paidUntil, spillUntil),
     )
     .reverse();
-}
-
-/**
- * Call this after a change that can cover the overage of several fragments, because a closed fragment has only its own ledger.
- * The newest fragment is stored first, and leaves room for the overage of the older fragments.
- */
-export function storeFragments(
-  view: BalanceView,
-  writer: LimitWriter,
-  limits: LimitHistory,
-  times: readonly number[],
-): void {
-  for (const period of listSharing(view, limits, times))
-    readBalance(view, limits, period).store(writer, period);
-}
-
-/** Like {@link storeFragments}, after a refund. The remainder of the refund undoes the draws of the other fragments. */
-export function shareRefund(
-  view: BalanceView,
-  writer: LimitWriter,
-  limits: LimitHistory,
-  { name, from, paidFrom }: StoredPeriod,
-  remainder: bigint,
-): void {
-  let rest = remainder;
-  for (const other of listSharing(view, limits, [from])) {
-    const balance = readBalance(view, limits, other);
-    if (paidFrom !== undefined && other.name !== name && [other.paidFrom, other.until].includes(paidFrom))
-      rest -= balance.returnCredit(rest, Math.max(other.from, paidFrom));
-    balance.store(writer, other);
-  }
 }
 
 function isSharing({ time }: BalanceView, { owner }: LimitHistory, period: PaidPeriod): boolean {
@@ -100,7 +78,7 @@ function sumFragments(view: BalanceView, limits: LimitHistory, own: PaidPeriod, 
       continue;
     }
     if (isFragment) sums.held += counter.held ?? 0n;
-    const balance = readFragment(view, limits, other, {});
+    const balance = readFragment(view, limits, other, { max: readAllowance(limits, other) });
     // If a later fragment was reset, a late event in `own` predates that reset, and must not get the allowance that it has freed.
     sums.included += !isFragment
       ? balance.spilled
@@ -118,13 +96,17 @@ function readFragment(
   view: BalanceView,
   limits: LimitHistory,
   period: PaidPeriod,
-  { recorded, sharing }: { readonly recorded?: bigint | undefined; readonly sharing?: Sharing | undefined },
+  {
+    max,
+    recorded,
+    sharing,
+  }: { readonly max: bigint; readonly recorded?: bigint | undefined; readonly sharing?: Sharing | undefined },
 ): Balance {
   const history = limits.forPeriod(period);
   const key = periodKey(limits.owner, period.name);
   const { value = 0n, held = 0n } = view.counter(key) ?? {};
   return Balance.read(history, period, {
-    max: history.maxBefore(period.until),
+    max,
     recorded: recorded ?? value - held,
     offset: readOffset(view, key, true),
     sharing,

@@ -1,47 +1,16 @@
-/** Opens the balances of a subject's periods outside a check. */
+/** Prepares a subject's ledgers for a change in the past, and reads the events that date its usage. */
 
-import { LimitHistory } from "../../storage/period-rows/limit-history.ts";
 import { PERIODS } from "../../storage/period-rows/period-rows.ts";
-import type { StoredPeriod } from "../../storage/period-rows/types.ts";
-import { closingTime } from "../../storage/rules/closing.ts";
-import { RULES } from "../../storage/rules/rule-rows.ts";
 import type { PolicySubject } from "../../storage/rules/types.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
-import type { Balance } from "./balance.ts";
-import { EntryState } from "./entry-state.ts";
-import { readBalance, storeFragments } from "./read-balance.ts";
+import { Customer, LEDGER_ONLY } from "./customer.ts";
+import type { EntryState } from "./entry-state.ts";
 import { periodKey } from "./subject-periods.ts";
 
 /** One change of a subject reads at most this many events for overage, and as many for credit. It must be the same on all nodes. */
 export const EVENTS_READ_MAX = 20_000;
 const PAGE_EVENTS = 100;
-
-export function openBalance(
-  workingSet: WorkingSet,
-  state: EntryState,
-  owner: PolicySubject,
-  period: StoredPeriod,
-  recorded?: bigint,
-): Balance {
-  const history = new LimitHistory(
-    state,
-    owner,
-    workingSet.rows(RULES).override(owner.policy, owner.subject),
-  );
-  return readBalance(state, history, period, recorded);
-}
-
-/** See {@link storeFragments}. */
-export function storeSubjectFragments(
-  transaction: Transaction,
-  owner: PolicySubject,
-  times: readonly number[],
-): void {
-  const state = new EntryState(transaction);
-  const override = transaction.workingSet.rows(RULES).override(owner.policy, owner.subject);
-  storeFragments(state, state, new LimitHistory(state, owner, override), times);
-}
 
 /** A time from which a change in the past applies. */
 export interface Boundary {
@@ -78,22 +47,18 @@ export class Backdating {
    * @param periodEnd - the boundary at which the change ends a period.
    */
   prepare(owner: PolicySubject, boundaries: readonly Boundary[], periodEnd: number = 0): void {
-    const { workingSet } = this.#transaction;
-    const state = new EntryState(this.#transaction);
-    for (const period of state.periods.nearAny(owner, [state.time, ...boundaries.map(({ time }) => time)])) {
+    const customer = new Customer(this.#transaction, owner);
+    const { state } = customer;
+    for (const period of customer.openPeriods([state.time, ...boundaries.map(({ time }) => time)])) {
       const isEnding = period.from < periodEnd && periodEnd < period.until && periodEnd <= state.time;
-      if (
-        !(period.hasLedger || isEnding || (period.paidFrom ?? period.spillUntil) !== undefined) ||
-        closingTime(owner.policy.closings, period.nominalUntil) <= state.time
-      )
-        continue;
-      const balance = openBalance(workingSet, state, owner, period);
+      if (!(period.hasLedger || isEnding || (period.paidFrom ?? period.spillUntil) !== undefined)) continue;
+      const balance = customer.balance(period);
       const key = periodKey(owner, period.name);
       for (const boundary of boundaries)
         balance.splitOverage(boundary.time, () => this.#sumSince(state, key, boundary));
       if (isEnding)
         balance.spillSince(periodEnd, this.#sumSince(state, key, { time: periodEnd, isRaise: false }));
-      balance.store(state, period);
+      customer.change(period, balance, LEDGER_ONLY);
     }
   }
 

@@ -7,9 +7,8 @@ import { greater, lesser } from "../../../base/index.ts";
 import type { LimitHistory } from "../../storage/period-rows/limit-history.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import { isLive, OpenAccount } from "../books/account.ts";
-import { updateClaims } from "../books/claims.ts";
-import type { EntryState } from "../books/entry-state.ts";
-import { type BalanceView, listEndedFragments, readBalance, storeFragments } from "../books/read-balance.ts";
+import { type Customer, WITH_CLAIMS } from "../books/customer.ts";
+import { type BalanceView, listEndedFragments, readBalance } from "../books/read-balance.ts";
 import { periodKey } from "../books/subject-periods.ts";
 import type { Clawback, ClawedBackUsage, Grant, Ledger } from "../books/types.ts";
 import { readOffset } from "../books/view.ts";
@@ -71,19 +70,19 @@ export function planClawback(
 }
 
 /** The grant must be stored as voided, so that it does not pay again. */
-export function clawBack(state: EntryState, limits: LimitHistory, { periods }: PlannedClawback): void {
+export function clawBack(customer: Customer, { periods }: PlannedClawback): void {
+  const { time } = customer.state;
   for (const [period, usage] of periods) {
-    const balance = readBalance(state, limits, period);
+    const balance = customer.balance(period);
     let unpaid = 0n;
     for (const part of usage) unpaid += balance.takeBackDraw(part);
-    for (const other of balance.account.grants.filter((grant) => isLive(grant, state.time))) {
+    for (const other of balance.account.grants.filter((grant) => isLive(grant, time))) {
       balance.payOverage(other, unpaid);
       unpaid -= lesser(unpaid, other.left);
     }
-    updateClaims(state, limits.owner, period.name, balance);
-    balance.store(state, period);
+    customer.change(period, balance, WITH_CLAIMS);
   }
-  storeFragments(state, state, limits, [state.time]);
+  customer.changeFragments([time]);
 }
 
 /** Whether the grant has a draw below the ledger's latest, within the top `granted` of the stack. */

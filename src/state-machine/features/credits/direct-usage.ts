@@ -9,9 +9,8 @@ import { estimateBounds } from "../../storage/transaction/estimated-periods.ts";
 import type { DirectUsage } from "../../storage/transaction/open-counters.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
 import { reclaimStray, storeNewPeriod } from "../billing/new-periods.ts";
-import { updateClaims } from "../books/claims.ts";
+import { Customer, LEDGER_ONLY, WITH_CLAIMS } from "../books/customer.ts";
 import { EntryState } from "../books/entry-state.ts";
-import { openBalance } from "../books/stored-balances.ts";
 import { estimatePeriod } from "../books/subject-periods.ts";
 
 export function payDirectUsage(transaction: Transaction): void {
@@ -36,13 +35,13 @@ function pay(transaction: Transaction, usage: DirectUsage): void {
   // An increment can create the counter of an expired period again, but its earlier usage is gone.
   const expiresAt = state.counter(key)?.expiresAt ?? periodExpiry(policy, period.nominalUntil) ?? Infinity;
   if (!isReservation && expiresAt <= state.time) return;
-  const balance = openBalance(workingSet, state, owner, period, recorded);
+  const customer = new Customer(transaction, owner, state);
+  const balance = customer.balance(period, recorded);
   // The key puts an increment into this period, whatever its timestamp. A reservation can date from after a late end.
   const usedAt = isReservation && at !== undefined ? at : Math.min(at ?? state.time, earliestEnd - 1);
   balance.record(by, usedAt, usedAt, reserved);
   // A claim needs a stored period.
-  if (policy.hasGrants && stored !== undefined) updateClaims(state, owner, name, balance);
-  balance.store(state, period);
+  customer.change(period, balance, policy.hasGrants && stored !== undefined ? WITH_CLAIMS : LEDGER_ONLY);
 }
 
 function estimate(

@@ -14,10 +14,10 @@ import type { CommandRefusal, Transaction } from "../../storage/transaction/tran
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { Expiry } from "../../types.ts";
 import { isLive, OpenAccount } from "../books/account.ts";
-import { updateClaims } from "../books/claims.ts";
+import { Customer, LEDGER_ONLY, WITH_CLAIMS } from "../books/customer.ts";
 import { EntryState } from "../books/entry-state.ts";
 import { type BalanceView, listEndedFragments } from "../books/read-balance.ts";
-import { Backdating, EventReader, openBalance } from "../books/stored-balances.ts";
+import { Backdating, EventReader } from "../books/stored-balances.ts";
 import { periodKey } from "../books/subject-periods.ts";
 import { type Clawback, type Grant, LIVE_GRANTS_MAX } from "../books/types.ts";
 import { recordChange } from "../changes/records.ts";
@@ -125,7 +125,8 @@ export function changeGrant(transaction: Transaction, operation: PutGrant): Gran
     recordChange(transaction, { kind: "void", policies, subject, before, after: decision.grant });
     account.putGrant(decision.grant);
     account.store(state);
-    if (decision.clawback?.amount) clawBack(state, decision.limits, decision.clawback);
+    if (decision.clawback?.amount)
+      clawBack(new Customer(transaction, decision.limits.owner, state), decision.clawback);
     return decision;
   }
   const owner = findOwner(transaction.workingSet, operation, state);
@@ -202,13 +203,12 @@ function addGrant(
   account.putGrant(grant);
   account.isExhausted = false;
   account.store(state);
+  const customer = new Customer(transaction, owner, state);
   const near = state.periods.near(owner, time);
   // A policy without grants stores no claims. Holds from that time get theirs now, or two periods could reserve this grant.
   for (const period of state.behavior.refreshesClaims ? near : []) {
     if (!state.counter(periodKey(owner, period.name))?.held) continue;
-    const balance = openBalance(workingSet, state, owner, period);
-    updateClaims(state, owner, period.name, balance);
-    balance.store(state, period);
+    customer.change(period, customer.balance(period), WITH_CLAIMS);
   }
   const unspent = (): Grant => new OpenAccount(state.periods, owner).grant(grant.id) ?? grant;
   const { expiresAt = Infinity } = grant;
@@ -219,20 +219,20 @@ function addGrant(
     ]);
   for (const period of listEndedSince(state, owner, grant.since)) {
     const isWhole = Math.max(period.until, period.paidUntil ?? 0) > grant.since;
-    const balance = openBalance(workingSet, state, owner, period);
+    const balance = customer.balance(period);
     if (hasExpired) balance.payOverageBeforeExpiry(unspent(), isWhole ? 0 : period.until);
     else balance.payOverage(unspent(), isWhole ? balance.overage : balance.spilledOverage);
-    balance.store(state, period);
+    customer.change(period, balance, LEDGER_ONLY);
   }
   const isRunning = ({ from, until }: StoredPeriod): boolean => from <= time && time < until;
   const running = near.findLast(isRunning) ?? state.periods.estimatesNear(owner, time).findLast(isRunning);
   if (running === undefined) return unspent();
-  const balance = openBalance(workingSet, state, owner, running);
+  const balance = customer.balance(running);
   if (hasExpired) balance.payOverageBeforeExpiry(unspent(), 0);
   else {
     balance.payOverage(unspent());
     balance.forgetLowNotices();
   }
-  balance.store(state, running);
+  customer.change(running, balance, LEDGER_ONLY);
   return unspent();
 }

@@ -6,7 +6,6 @@
  */
 
 import * as wire from "../../storage/encoding/wire.ts";
-import { LimitHistory } from "../../storage/period-rows/limit-history.ts";
 import { decodeBoolean, decodePolicyName, encodeAmount } from "../../storage/rules/codec.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import { NO_POLICY } from "../../storage/rules/rules.ts";
@@ -28,8 +27,8 @@ import {
   periodListBytes,
   periodListProblem,
 } from "../billing/named-periods.ts";
-import { updateClaims } from "../books/claims.ts";
 import { SUM } from "../books/codec.ts";
+import { Customer, LEDGER_ONLY, WITH_CLAIMS } from "../books/customer.ts";
 import { EntryState } from "../books/entry-state.ts";
 import { periodKey } from "../books/subject-periods.ts";
 import { recordChange } from "../changes/records.ts";
@@ -93,13 +92,12 @@ function rebillNamed(
     state.counter(periodKey(owner, period.name)) === undefined
   )
     return undefined;
-  const limits = new LimitHistory(state, owner, rules.override(owner.policy, owner.subject));
-  const rebill = new PeriodRebill(state, limits, period, operation.isForced);
+  const customer = new Customer(transaction, owner, state);
+  const rebill = new PeriodRebill(state, customer.limits, period, operation.isForced);
   const result = rebill.decide();
   if (!isRebilled(result)) return result;
   if (state.periods.exactPeriod(owner, period.name) === undefined) state.putPeriod(owner, period);
-  if (owner.policy.hasGrants) updateClaims(state, owner, period.name, rebill.balance);
-  rebill.balance.store(state, period);
+  customer.change(period, rebill.balance, owner.policy.hasGrants ? WITH_CLAIMS : LEDGER_ONLY);
   const [before, after] = [result.before, result.after].map((billed) => ({
     ...billed,
     included: result.used - billed.granted - billed.overage,

@@ -6,8 +6,9 @@ import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import type { PolicySettings, Rule } from "../../storage/rules/types.ts";
 import type { EventRecord } from "../../types.ts";
 import { Balance } from "../books/balance.ts";
-import { claimedCredit, updateClaims } from "../books/claims.ts";
-import { readSharing, shareRefund } from "../books/read-balance.ts";
+import { claimedCredit } from "../books/claims.ts";
+import { Customer, type Effects } from "../books/customer.ts";
+import { readSharing } from "../books/read-balance.ts";
 import { periodKey } from "../books/subject-periods.ts";
 import type { LimitView, LimitWriter, NewEvent } from "../books/view.ts";
 import { CounterMeter } from "./meters.ts";
@@ -23,6 +24,9 @@ interface Quota {
   /** The amount of that reservation. */
   readonly reserved: bigint | undefined;
 }
+
+const WITH_GRANTS: Effects = { claims: true, fragments: "refund" };
+const WITHOUT_GRANTS: Effects = { claims: false, fragments: "refund" };
 
 export class QuotaMeter extends CounterMeter {
   readonly #view: LimitView;
@@ -156,10 +160,7 @@ export class QuotaMeter extends CounterMeter {
   override store(writer: LimitWriter): void {
     super.store(writer);
     const { history, period } = this.#quota;
-    if (this.#hasGrants) updateClaims(this.#view, history.owner, period.name, this.#balance);
-    this.#balance.store(writer, period);
-    const rest = this.#balance.refundRest;
-    if (rest !== undefined && (period.paidFrom ?? period.spillUntil) !== undefined)
-      shareRefund(this.#view, writer, history, period, rest);
+    const effects = this.#hasGrants ? WITH_GRANTS : WITHOUT_GRANTS;
+    Customer.change(this.#view, writer, history, period, this.#balance, effects);
   }
 }

@@ -20,11 +20,12 @@ import { nextStamp, POLICY_CHANGED } from "../../storage/rules/rules.ts";
 import type { Stamp } from "../../storage/rules/types.ts";
 import type { CommandRefusal, Transaction } from "../../storage/transaction/transaction.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
+import { Customer } from "../books/customer.ts";
 import { prepareCreditReturn } from "../books/late-raises.ts";
 import { putState } from "../books/limit-states.ts";
 import { keepsPast } from "../books/max-changes.ts";
 import { endPeriodAt, endRunningPeriod, fitPeriods, keepsRunningPeriod } from "../books/period-writes.ts";
-import { Backdating, EventReader, storeSubjectFragments } from "../books/stored-balances.ts";
+import { Backdating, EventReader } from "../books/stored-balances.ts";
 import { recordChange } from "../changes/records.ts";
 import {
   type CalendarMove,
@@ -219,7 +220,7 @@ function decideChange(
       hasOtherEffect: isRedated || summarizeCalendars(transaction, change) !== earlierCalendars,
     });
     for (const policy of sharesAllowances ? listAnchoredPolicies(workingSet, concerned) : [])
-      storeSubjectFragments(transaction, { policy, subject }, [since, now]);
+      new Customer(transaction, { policy, subject }).changeFragments([since, now]);
     returnCredit();
   };
   const { after, reached, aligned } = change;

@@ -25,9 +25,9 @@ import type {
 } from "../../storage/rules/types.ts";
 import type { CommandRefusal, Transaction } from "../../storage/transaction/transaction.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
+import { Customer } from "../books/customer.ts";
 import { recordMax } from "../books/max-changes.ts";
 import { endRunningPeriod, findChangeStart, keepsRunningPeriod } from "../books/period-writes.ts";
-import { storeSubjectFragments } from "../books/stored-balances.ts";
 import { recordChange } from "../changes/records.ts";
 
 export interface PutOverride extends NamedSubject {
@@ -161,7 +161,7 @@ export function decideOverride(
         newPeriod: startsPeriod || undefined,
       });
     if (isDeleted || before?.max === settings?.max || !takesAnchor(policy.settings.unit)) return;
-    storeSubjectFragments(transaction, { policy: changed, subject }, [totals.time]);
+    new Customer(transaction, { policy: changed, subject }).changeFragments([totals.time]);
   };
   return { before, after: settings, overrides, startsPeriod, store };
 }
