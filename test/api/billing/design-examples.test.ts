@@ -1,4 +1,4 @@
-/** The late webhooks of src/state-machine/features/billing/DESIGN.md. Change that page together with these numbers. */
+/** The late webhooks of src/state-machine/features/billing/RARE-CASES.md. Change that page together with these numbers. */
 
 import { describe, expect, it, type TestContext } from "vitest";
 import { UsageBench } from "../kits/usage-kit.ts";

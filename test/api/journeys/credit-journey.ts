@@ -1,7 +1,7 @@
 /**
  * A seeded history of a subscriber who also gets grants, refunds, resets and voids. Unlike in journey.ts, only webhooks can be late,
  * and no two actions share a second, so the wallet knows the exact amounts. The history avoids the rare cases after a late
- * webhook that src/state-machine/features/billing/DESIGN.md lists.
+ * webhook that src/state-machine/features/billing/RARE-CASES.md lists.
  */
 
 import assert from "node:assert/strict";

@@ -237,7 +237,9 @@ export const names: Rule = {
     const isThere = (name: string): boolean => code.some((text) => new RegExp(`\\b${name}\\b`).test(text));
     return tree.files
       .filter(
-        ({ path }) => path === ARCHITECTURE || /^src\/(?:api|node|state-machine)\/.*DESIGN\.md$/.test(path),
+        ({ path }) =>
+          path === ARCHITECTURE ||
+          /^src\/(?:api|node|state-machine)\/.*(?:DESIGN|RARE-CASES)\.md$/.test(path),
       )
       .flatMap((file) =>
         [...prose(file.text).matchAll(NAME_IN_WORDS)]

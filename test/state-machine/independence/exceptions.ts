@@ -1,4 +1,4 @@
-/** The results that may depend on the work limit. Each is listed in src/state-machine/DESIGN.md or billing/DESIGN.md. */
+/** The results that may depend on the work limit. Each is listed in src/state-machine/DESIGN.md or billing/RARE-CASES.md. */
 
 import {
   CHANGE_KEPT_MS,
@@ -81,7 +81,7 @@ export function countsExpiredHolds(table: WorkingSet, items: readonly Item[], li
   });
 }
 
-/** The edits of plans and policies, and the writes after a reset, that "Late timers" in billing/DESIGN.md lists. */
+/** The edits of plans and policies, and the writes after a reset, that "Late timers" in billing/RARE-CASES.md lists. */
 export function waitsForTimers(table: WorkingSet, operation: Operation): boolean {
   if (operation.kind === "policy") return table.rows(RULES).policy(operation.name) === undefined;
   if (operation.kind === "plan") {

@@ -1,5 +1,6 @@
 /**
- * Divides one period's recorded usage, which is its counter's value without holds. The terms are those of ../billing/DESIGN.md.
+ * Divides one period's recorded usage, which is its counter's value without holds. The terms are those of
+ * ../billing/DESIGN.md and ../billing/RARE-CASES.md.
  *
  *     recorded = included + granted + overage             the allowance pays first, then grants by expiry and age
  *     charged  = included - spilled - resetIncluded       `reset…` is the part from before the latest reset

@@ -32,7 +32,11 @@ export class Customer {
   readonly state: EntryState;
   readonly limits: LimitHistory;
 
-  constructor(transaction: Transaction, owner: PolicySubject, state: EntryState = new EntryState(transaction)) {
+  constructor(
+    transaction: Transaction,
+    owner: PolicySubject,
+    state: EntryState = new EntryState(transaction),
+  ) {
     const override = transaction.workingSet.rows(RULES).override(owner.policy, owner.subject);
     this.owner = owner;
     this.state = state;
