@@ -55,8 +55,7 @@ export class CatchUp {
   sample(learners: ReadonlyMap<NodeId, CatchUpSample>, nowMs: number): void {
     for (const id of this.#tracks.keys()) if (!learners.has(id)) this.#tracks.delete(id);
     for (const [id, { match, snapshot, last }] of learners) {
-      const track = this.#tracks.get(id) ?? { goal: Math.max(1, last), points: [], last };
-      this.#tracks.set(id, track);
+      const track = this.#tracks.getOrInsert(id, { goal: Math.max(1, last), points: [], last });
       const ahead = snapshot === undefined ? 0 : Math.max(0, snapshot.index - match) * snapshot.share;
       track.points = track.points.filter(({ atMs }) => nowMs - atMs <= WINDOW_MS);
       // Do not let the position move backwards: after a snapshot transfer, `match` is outdated until the learner's next

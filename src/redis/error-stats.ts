@@ -55,9 +55,8 @@ export class ErrorStats implements ErrorCounts {
     const kind = fault?.kind ?? (SCRIPT_COMMAND.test(command) ? parseScriptError(message) : undefined);
     if (this.byCode.has(code) || this.byCode.size < CODES_MAX)
       this.byCode.set(code, (this.byCode.get(code) ?? 0) + 1);
-    const calls = this.byCommand.get(command) ?? { rejected: 0, failed: 0 };
+    const calls = this.byCommand.getOrInsert(command, { rejected: 0, failed: 0 });
     calls[REJECTED.has(code) || kind === "arity" ? "rejected" : "failed"]++;
-    this.byCommand.set(command, calls);
     if (client !== undefined) this.#countRefusal(findCause(command, message, fault), client);
   }
 

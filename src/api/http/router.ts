@@ -18,7 +18,7 @@ export class PathRouter<T> implements Router<T> {
   add(method: string, path: string, handler: T): void {
     const source = path.replace(/[^\w/:-]/g, "\\$&").replace(/\/:[^/]+/g, "/[^/]+");
     const entry: Entry<T> = { pattern: new RegExp(`^${source}$`), result: [[[handler, {}]]] };
-    this.#entries.set(method, [...(this.#entries.get(method) ?? []), entry]);
+    this.#entries.getOrInsert(method, []).push(entry);
   }
 
   /** Returns the first matching route, in the order in which the routes were added. */

@@ -33,8 +33,7 @@ export class ManualThread {
   }
 
   async read(path: string): Promise<Rendered | undefined> {
-    const result = this.#results.get(path) ?? (this.#render ?? this.#start())(path);
-    this.#results.set(path, result);
+    const result = this.#results.getOrInsertComputed(path, () => (this.#render ?? this.#start())(path));
     if ((await result.catch(() => undefined)) === undefined) this.#results.delete(path);
     return await result;
   }

@@ -55,8 +55,7 @@ async function readHolds(
   keys: readonly string[],
   at: RefusedAt,
 ): Promise<ReadonlyMap<string, HoldSnapshot | undefined>> {
-  const reader = readers.get(service) ?? new HoldReader(service);
-  readers.set(service, reader);
+  const reader = readers.getOrInsertComputed(service, () => new HoldReader(service));
   const snapshots = new Map(keys.map((key) => [key, reader.latest(key)]));
   let timer: NodeJS.Timeout | undefined;
   const timeout = new Promise<undefined>((resolve) => {

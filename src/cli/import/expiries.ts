@@ -129,10 +129,7 @@ export function parseTime(
 ): ParsedTime {
   if (cell === undefined || cell.includes(":") || NUMBER.test(cell)) return parseUncached(cell, zone, order);
   if (parsedDates.size === DATES_CACHED_MAX) parsedDates.clear();
-  const key = `${zone} ${order} ${cell}`;
-  const time = parsedDates.get(key) ?? parseUncached(cell, zone, order);
-  parsedDates.set(key, time);
-  return time;
+  return parsedDates.getOrInsertComputed(`${zone} ${order} ${cell}`, () => parseUncached(cell, zone, order));
 }
 
 function parseUncached(

@@ -26,9 +26,7 @@ export class RedisLookup {
 
   /** Returns the reply to TYPE, or "denied" if the ACL of the Redis user does not cover the key. */
   type(key: string): Promise<string> {
-    const type = this.#types.get(key) ?? this.#redis.type(key).catch(ifDenied("denied"));
-    this.#types.set(key, type);
-    return type;
+    return this.#types.getOrInsertComputed(key, () => this.#redis.type(key).catch(ifDenied("denied")));
   }
 
   /**

@@ -53,10 +53,11 @@ const zones = new Map<string, TimeZone>();
 
 /** @throws {RangeError} if there is no such time zone. */
 export function findZone(name: string): TimeZone {
-  const lower = name.toLowerCase();
-  const zone = zones.get(lower) ?? new TimeZone(lower, zones.size);
-  zones.set(lower, zone);
-  return zone;
+  return zones.getOrInsertComputed(name.toLowerCase(), createZone);
+}
+
+function createZone(name: string): TimeZone {
+  return new TimeZone(name, zones.size);
 }
 
 /** A zone's offsets from UTC during one UTC day, in ms. No zone changes its offset twice in a day. */

@@ -281,12 +281,9 @@ const configurationTexts = new WeakMap<Configuration, Buffer>();
  * record and to encode it.
  */
 function configurationText(configuration: Configuration): Buffer {
-  let text = configurationTexts.get(configuration);
-  if (text === undefined) {
-    text = Buffer.from(JSON.stringify(configuration));
-    configurationTexts.set(configuration, text);
-  }
-  return text;
+  return configurationTexts.getOrInsertComputed(configuration, () =>
+    Buffer.from(JSON.stringify(configuration)),
+  );
 }
 
 /** The size of a record with its header, in bytes. */

@@ -178,10 +178,9 @@ export class SnapshotStore {
    */
   verify(meta: EntryId): Promise<boolean> {
     const name = snapshotName(meta);
-    const verified =
-      this.#verifying.get(name) ?? this.#verify(meta).finally(() => this.#verifying.delete(name));
-    this.#verifying.set(name, verified);
-    return verified;
+    return this.#verifying.getOrInsertComputed(name, () =>
+      this.#verify(meta).finally(() => this.#verifying.delete(name)),
+    );
   }
 
   async #verify(meta: EntryId): Promise<boolean> {

@@ -194,8 +194,7 @@ export class ScanQueue {
       await this.#options.onGap();
       this.#gapMs = performance.now();
     }
-    const worker = this.#workers.get(lane) ?? this.#start();
-    this.#workers.set(lane, worker);
+    const worker = this.#workers.getOrInsertComputed(lane, () => this.#start());
     const limit = { ms: mayBeLong ? scanMs : Math.min(scanMs, SHORT_SCAN_MS), isConfigured: mayBeLong };
     const scanning = worker.call("scan", [query, limit, rows]);
     const result = await (mayBeLong ? this.#allowOvertaking(scanning) : scanning);

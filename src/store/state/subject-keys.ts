@@ -13,11 +13,8 @@ const PAGE_KEYS = 16;
  */
 export function subjectKeys(database: Database): SubjectKeys {
   const statements = new Map<string, Statement>();
-  const prepare = (sql: string): Statement => {
-    const statement = statements.get(sql) ?? database.prepare(sql);
-    statements.set(sql, statement);
-    return statement;
-  };
+  const prepare = (sql: string): Statement =>
+    statements.getOrInsertComputed(sql, () => database.prepare(sql));
   let tables = new Set<unknown>();
   // A table does not exist before its first row.
   const exists = (table: string): boolean => {
