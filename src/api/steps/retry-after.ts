@@ -57,13 +57,11 @@ async function readHolds(
 ): Promise<ReadonlyMap<string, HoldSnapshot | undefined>> {
   const reader = readers.getOrInsertComputed(service, () => new HoldReader(service));
   const snapshots = new Map(keys.map((key) => [key, reader.latest(key)]));
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<undefined>((resolve) => {
-    timer = setTimeout(() => resolve(undefined), HOLDS_WAIT_MS);
-  });
+  const timeout = Promise.withResolvers<undefined>();
+  const timer = setTimeout(timeout.resolve, HOLDS_WAIT_MS, undefined);
   try {
     for (const key of keys) {
-      const snapshot = await Promise.race([reader.read(key, at), timeout]);
+      const snapshot = await Promise.race([reader.read(key, at), timeout.promise]);
       if (snapshot === undefined) break;
       snapshots.set(key, snapshot);
     }

@@ -86,8 +86,8 @@ export class ChildNode {
   /** Resolves when the node cannot start or refuses to restart, so that it will not come back by itself. */
   readonly givenUp: Promise<void>;
   readonly #options: ChildOptions;
-  #settle: (started: Started) => void = () => {};
-  #giveUp: () => void = () => {};
+  readonly #started: PromiseWithResolvers<Started> = Promise.withResolvers();
+  readonly #givenUp: PromiseWithResolvers<void> = Promise.withResolvers();
   #process: ChildProcess | undefined;
   #restart: NodeJS.Timeout | undefined;
   #stopping = false;
@@ -112,16 +112,14 @@ export class ChildNode {
   constructor(options: ChildOptions) {
     this.#options = options;
     this.id = options.id;
-    this.started = new Promise((resolve) => {
-      this.#settle = resolve;
-    });
-    this.givenUp = new Promise((resolve) => {
-      this.#giveUp = () => {
-        this.#gaveUp = true;
-        resolve();
-        this.#changed();
-      };
-    });
+    this.started = this.#started.promise;
+    this.givenUp = this.#givenUp.promise;
+  }
+
+  #giveUp(): void {
+    this.#gaveUp = true;
+    this.#givenUp.resolve();
+    this.#changed();
   }
 
   /** Whether the node refuses to start, for example because it was removed from its cluster. */
@@ -304,7 +302,7 @@ export class ChildNode {
     this.#listened = true;
     this.#hasResponded = true;
     this.#startMs = performance.now() - this.#bornAt;
-    this.#settle({ kind: "listening" });
+    this.#started.resolve({ kind: "listening" });
     this.#changed();
   }
 
@@ -332,7 +330,7 @@ export class ChildNode {
     const why = this.#lastSentence ?? `it died (${how}); its log is ${logPath}.`;
     if (!this.#listened && (code === EXIT.refused || this.#deaths >= FIRST_DEATHS_MAX)) {
       const exitCode = code === EXIT.refused ? EXIT.refused : EXIT.failed;
-      this.#settle({ kind: "failed", id: this.id, why, exitCode });
+      this.#started.resolve({ kind: "failed", id: this.id, why, exitCode });
       return this.#giveUp();
     }
     if (code === EXIT.refused) {

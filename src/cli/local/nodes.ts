@@ -45,16 +45,13 @@ export class LocalNodes {
   readonly #listeners: Set<() => void> = new Set();
   #plan: ClusterPlan;
   #nodes: readonly LocalNode[];
-  #letGo: () => void = () => {};
+  readonly #allGone: PromiseWithResolvers<void> = Promise.withResolvers();
   /** Resolves when no node is left that runs or will be restarted. */
-  readonly allGone: Promise<void>;
+  readonly allGone: Promise<void> = this.#allGone.promise;
 
   constructor(options: LocalNodesOptions) {
     this.#options = options;
     this.#plan = options.plan;
-    this.allGone = new Promise((resolve) => {
-      this.#letGo = resolve;
-    });
     this.#nodes = options.plan.members.map((member, position) => this.#make(member, position));
   }
 
@@ -155,7 +152,7 @@ export class LocalNodes {
 
   #changed(): void {
     for (const listener of [...this.#listeners]) listener();
-    if (this.#nodes.every(({ child }) => child.hasGivenUp)) this.#letGo();
+    if (this.#nodes.every(({ child }) => child.hasGivenUp)) this.#allGone.resolve();
   }
 
   #make(member: MemberAddress, position: number): LocalNode {
