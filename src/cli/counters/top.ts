@@ -61,32 +61,28 @@ async function refresh(
   client: RaftallyClient,
   screen: Screen,
 ): Promise<number> {
-  const stop = new StopCondition(parsed);
+  using stop = new StopCondition(parsed);
   const { signal } = stop;
   let before: TopCounters | undefined;
-  try {
-    while (!signal.aborted) {
-      try {
-        const now = await read(parsed, client, signal);
-        stop.markConnected();
-        screen.show(
-          renderTable(now, before, { screen, error: () => undefined }).slice(0, Math.max(3, screen.rows - 1)),
-        );
-        before = now;
-      } catch (error) {
-        if (signal.aborted) break;
-        // Give up if the very first request fails (`before` is undefined), because there is probably no cluster at this
-        // URL.
-        if (!(error instanceof RaftallyError) || before === undefined) throw error;
-        const { what, why } = explain("top", "read the highest counters", error);
-        screen.show([what, `  why: ${printable(why)}`]);
-      }
-      await sleep(parsed.values.interval, undefined, { signal }).catch(() => undefined);
+  while (!signal.aborted) {
+    try {
+      const now = await read(parsed, client, signal);
+      stop.markConnected();
+      screen.show(
+        renderTable(now, before, { screen, error: () => undefined }).slice(0, Math.max(3, screen.rows - 1)),
+      );
+      before = now;
+    } catch (error) {
+      if (signal.aborted) break;
+      // Give up if the very first request fails (`before` is undefined), because there is probably no cluster at this
+      // URL.
+      if (!(error instanceof RaftallyError) || before === undefined) throw error;
+      const { what, why } = explain("top", "read the highest counters", error);
+      screen.show([what, `  why: ${printable(why)}`]);
     }
-    return EXIT.done;
-  } finally {
-    stop.release();
+    await sleep(parsed.values.interval, undefined, { signal }).catch(() => undefined);
   }
+  return EXIT.done;
 }
 
 async function read(

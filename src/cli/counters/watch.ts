@@ -22,34 +22,30 @@ export async function watch(parsed: ParsedBy<typeof WATCH_OPTIONS>, terminal: Te
     throw new UsageError("specify either KEY or --prefix, not both", "watch");
   }
   const subject = key !== undefined ? `"${key}"` : prefix === "" ? "all counters" : `"${prefix}…"`;
-  const stop = new StopCondition(parsed);
-  try {
-    return await explainingErrors(parsed, terminal, `watch ${subject}`, async () => {
-      const events = createClient(parsed.values).watch({
-        ...omitUndefined({ key, prefix: prefix === "" ? undefined : prefix, after }),
-        consistency,
-        signal: stop.signal,
-        onConnection: (connection) => {
-          if (connection.kind === "connected") stop.markConnected();
-          if (json || connection.kind === "connected") return;
-          terminal.error(
-            `(lost the connection to ${connection.url}: ${connection.reason}; continuing on another node)`,
-          );
-        },
-      });
-      let changes = 0;
-      for await (const event of events) {
-        if (json) terminal.out(printExact(eventJson(event)));
-        else print(event, key, terminal);
-        if (event.kind === "change" && ++changes >= limit) return EXIT.done;
-      }
-      if (limit === Number.POSITIVE_INFINITY) return EXIT.done;
-      if (!json && stop.isTimedOut) terminal.error(`(timed out after ${changes} of ${limit} changes)`);
-      return EXIT.failed;
+  using stop = new StopCondition(parsed);
+  return await explainingErrors(parsed, terminal, `watch ${subject}`, async () => {
+    const events = createClient(parsed.values).watch({
+      ...omitUndefined({ key, prefix: prefix === "" ? undefined : prefix, after }),
+      consistency,
+      signal: stop.signal,
+      onConnection: (connection) => {
+        if (connection.kind === "connected") stop.markConnected();
+        if (json || connection.kind === "connected") return;
+        terminal.error(
+          `(lost the connection to ${connection.url}: ${connection.reason}; continuing on another node)`,
+        );
+      },
     });
-  } finally {
-    stop.release();
-  }
+    let changes = 0;
+    for await (const event of events) {
+      if (json) terminal.out(printExact(eventJson(event)));
+      else print(event, key, terminal);
+      if (event.kind === "change" && ++changes >= limit) return EXIT.done;
+    }
+    if (limit === Number.POSITIVE_INFINITY) return EXIT.done;
+    if (!json && stop.isTimedOut) terminal.error(`(timed out after ${changes} of ${limit} changes)`);
+    return EXIT.failed;
+  });
 }
 
 function print(event: WatchEvent, key: string | undefined, terminal: Terminal): void {

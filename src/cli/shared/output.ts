@@ -29,14 +29,10 @@ export const CONSOLE: Terminal = {
   },
   ask: async (question) => {
     if (process.stdin.isTTY !== true) return undefined;
-    const lines = createInterface({ input: process.stdin, output: process.stderr });
+    using lines = createInterface({ input: process.stdin, output: process.stderr });
     // Treat Ctrl-D as an empty answer. Otherwise `question` would wait forever.
     const closed = new Promise<string>((resolve) => lines.once("close", () => resolve("")));
-    try {
-      return await Promise.race([lines.question(question), closed]);
-    } finally {
-      lines.close();
-    }
+    return await Promise.race([lines.question(question), closed]);
   },
 };
 

@@ -112,7 +112,7 @@ export class StopCondition {
     if (this.#isTimedOut) this.#controller.abort();
   }
 
-  release(): void {
+  [Symbol.dispose](): void {
     this.#removeListeners();
     clearTimeout(this.#timer);
   }

@@ -83,13 +83,9 @@ export function searchLaterLog(
 }
 
 function readTokens(state: string): Map<string, string> {
-  const database = openToRead(state);
-  try {
-    const rows = readSettings(database).filter(({ name }) => name.startsWith(TOKEN_SETTING));
-    return new Map(rows.map(({ name, value }) => [name.slice(TOKEN_SETTING.length), value]));
-  } finally {
-    database.close();
-  }
+  using database = openToRead(state);
+  const rows = readSettings(database).filter(({ name }) => name.startsWith(TOKEN_SETTING));
+  return new Map(rows.map(({ name, value }) => [name.slice(TOKEN_SETTING.length), value]));
 }
 
 /**

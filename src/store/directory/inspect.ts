@@ -282,21 +282,17 @@ async function copyWritable(from: string, to: string): Promise<void> {
 
 function readState(copy: string, clusterId: string): FoundState {
   try {
-    const database = openToRead(copy);
-    try {
-      if (isBlank(database)) return { skipped: "it is empty", isRebuilt: true };
-      const { position, totals } = readMeta(database, clusterId);
-      // Run SQLite's integrity check, because nothing else detects a damaged index, which hides rows from lookups by
-      // key.
-      const found = database.pragma("integrity_check(1)", { simple: true });
-      if (found !== "ok") throw stateDamage(STATE_FILE, `SQLite reports it as damaged (${String(found)})`);
-      verifyRows(database, totals, STATE_FILE);
-      readDigests(database, STATE_FILE);
-      const { counters, digest } = totals;
-      return { position, summary: { applied: position.index, counters, digest } };
-    } finally {
-      database.close();
-    }
+    using database = openToRead(copy);
+    if (isBlank(database)) return { skipped: "it is empty", isRebuilt: true };
+    const { position, totals } = readMeta(database, clusterId);
+    // Run SQLite's integrity check, because nothing else detects a damaged index, which hides rows from lookups by
+    // key.
+    const found = database.pragma("integrity_check(1)", { simple: true });
+    if (found !== "ok") throw stateDamage(STATE_FILE, `SQLite reports it as damaged (${String(found)})`);
+    verifyRows(database, totals, STATE_FILE);
+    readDigests(database, STATE_FILE);
+    const { counters, digest } = totals;
+    return { position, summary: { applied: position.index, counters, digest } };
   } catch (error) {
     throw withOriginalPath(stateFailure(STATE_FILE, "read state.db", error), copy);
   }

@@ -24,7 +24,7 @@ export interface DirectoryLock {
  * @throws {IdentityError} if another process holds the lock, the directory cannot be written, or this platform is not
  * supported.
  */
-export function lockDirectory(directory: string): DirectoryLock {
+export function lockDirectory(directory: string): DirectoryLock & Disposable {
   loadDatabase();
   let database: Database.Database | undefined;
   try {
@@ -49,7 +49,8 @@ export function lockDirectory(directory: string): DirectoryLock {
     );
   }
   const held = database;
-  return { directory, release: () => void held.close() };
+  const release = (): void => void held.close();
+  return { directory, release, [Symbol.dispose]: release };
 }
 
 /**

@@ -51,7 +51,7 @@ class ShrinkRefused extends Error {
 export async function shrinkDirectory(directory: string): Promise<ShrinkResult> {
   if (!existsSync(join(directory, IDENTITY_FILE)))
     throw new ShrinkRefused(`${directory} is not the data directory of a node: it has no ${IDENTITY_FILE}.`);
-  const lock = lockDirectory(directory);
+  using lock = lockDirectory(directory);
   try {
     refuseHalfRecovered(directory);
     const identity = await loadAnyIdentity(directory);
@@ -67,8 +67,6 @@ export async function shrinkDirectory(directory: string): Promise<ShrinkResult> 
       throw new ShrinkRefused(`${describeFailure(error.details)}. Run \`raftally doctor --data\`.`);
     if (error instanceof ShrinkRefused || error instanceof NoRoom) throw error;
     throw toStoreError(`shrink ${directory}`, error);
-  } finally {
-    lock.release();
   }
 }
 

@@ -52,7 +52,7 @@ export async function skipEntry(options: SkipOptions, disk: Disk = realDisk): Pr
   const { directory, index, chain } = options;
   if (!existsSync(join(directory, IDENTITY_FILE)))
     throw new SkipRefused(`${directory} is not the data directory of a node.`);
-  const lock = lockDirectory(directory);
+  using _lock = lockDirectory(directory);
   try {
     refuseHalfRecovered(directory);
     const identity = await loadIdentity(directory);
@@ -78,8 +78,6 @@ export async function skipEntry(options: SkipOptions, disk: Disk = realDisk): Pr
   } catch (error) {
     if (error instanceof SkipRefused || error instanceof NoRoom) throw error;
     throw toStoreError(`skip entry ${index} in ${directory}`, error);
-  } finally {
-    lock.release();
   }
 }
 

@@ -22,10 +22,6 @@ export async function* readChunks(
 }
 
 export function readTotals(path: string, clusterId: string): Totals {
-  const database = openToRead(path);
-  try {
-    return readMeta(database, clusterId).totals;
-  } finally {
-    database.close();
-  }
+  using database = openToRead(path);
+  return readMeta(database, clusterId).totals;
 }

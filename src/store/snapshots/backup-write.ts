@@ -34,22 +34,18 @@ async function* backupChunks(
 ): AsyncGenerator<Uint8Array, undefined> {
   const whole = createHash("sha256").update(header);
   const inside = createHash("sha256");
-  const file = await open(path, "r");
-  try {
-    yield header;
-    let bytes = 0;
-    for await (const chunk of readChunks(file, manifest.bytes)) {
-      whole.update(chunk);
-      inside.update(chunk);
-      bytes += chunk.length;
-      yield chunk;
-    }
-    if (bytes !== manifest.bytes || inside.digest("hex") !== manifest.sha256) {
-      const found = "it does not match the checksum in its manifest";
-      throw new CorruptionError({ file: path, found, advice: SNAPSHOT_ADVICE });
-    }
-    yield encodeTrailer(whole.digest());
-  } finally {
-    await file.close();
+  await using file = await open(path, "r");
+  yield header;
+  let bytes = 0;
+  for await (const chunk of readChunks(file, manifest.bytes)) {
+    whole.update(chunk);
+    inside.update(chunk);
+    bytes += chunk.length;
+    yield chunk;
   }
+  if (bytes !== manifest.bytes || inside.digest("hex") !== manifest.sha256) {
+    const found = "it does not match the checksum in its manifest";
+    throw new CorruptionError({ file: path, found, advice: SNAPSHOT_ADVICE });
+  }
+  yield encodeTrailer(whole.digest());
 }

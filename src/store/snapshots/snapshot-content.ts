@@ -13,14 +13,10 @@ import type { SnapshotManifest } from "../types.ts";
  * @param name - the file name to use in error messages.
  */
 export function inspect(file: string, name: string): StateMeta {
-  const database = openToRead(file);
-  try {
-    const meta = readMeta(database);
-    verifyRows(database, meta.totals, name);
-    return meta;
-  } finally {
-    database.close();
-  }
+  using database = openToRead(file);
+  const meta = readMeta(database);
+  verifyRows(database, meta.totals, name);
+  return meta;
 }
 
 /** Describes how a snapshot file differs from its manifest. Returns undefined if the two match. */

@@ -366,14 +366,10 @@ function prepareReplacement(path: string, snapshot: string, manifest: SnapshotMa
     const found = "it does not match the checksum in its manifest";
     throw new CorruptionError({ file: snapshot, found, advice: SNAPSHOT_ADVICE });
   }
-  const database = openToRead(copy);
-  try {
-    if (!samePosition(readMeta(database, manifest.clusterId).position, manifest.meta)) {
-      const found = "its index does not match its manifest";
-      throw new CorruptionError({ file: snapshot, found, advice: SNAPSHOT_ADVICE });
-    }
-  } finally {
-    database.close();
+  using database = openToRead(copy);
+  if (!samePosition(readMeta(database, manifest.clusterId).position, manifest.meta)) {
+    const found = "its index does not match its manifest";
+    throw new CorruptionError({ file: snapshot, found, advice: SNAPSHOT_ADVICE });
   }
 }
 
