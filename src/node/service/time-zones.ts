@@ -80,7 +80,12 @@ const cachedDays = new Map<number, DayOffsets>();
 
 const OFFSET = /GMT(?:([+-])([0-9]{2}):([0-9]{2}))?/;
 
-/** A local time is a timestamp plus the zone's offset, so the UTC methods of `Date` return its calendar fields. */
+/**
+ * A local time is a timestamp plus the zone's offset, so the UTC methods of `Date` return its calendar fields.
+ *
+ * The offsets come from `Intl`, because some builds of Node.js 26 have no Temporal, such as conda-forge's 26.10. Temporal
+ * also lacks zones such as SystemV/EST5EDT, which stored policies may have.
+ */
 export class TimeZone {
   readonly #format: Intl.DateTimeFormat;
   readonly #id: number;
