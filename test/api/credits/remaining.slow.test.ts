@@ -128,9 +128,16 @@ async function underRelease04({ service }: CreditBench, run: () => Promise<unkno
   spy.mockRestore();
 }
 
+/** Leaves a counter without a stored period. From cluster version 13 on, such a set is refused. */
+async function importUnderVersion12(api: CreditBench, value: number): Promise<void> {
+  api.service.logVersion = 12;
+  await api.ok("PUT", JANUARY, { value });
+  api.service.logVersion = NEWEST_VERSION;
+}
+
 const ORIGINS: [string, (api: CreditBench, used: number) => Promise<unknown>][] = [
   ["events", (api, used) => api.record("first", used)],
-  ["an import", (api, value) => api.ok("PUT", JANUARY, { value })],
+  ["an import", importUnderVersion12],
   ["release 0.4.0", (api, used) => underRelease04(api, () => api.record("first", used))],
 ];
 
