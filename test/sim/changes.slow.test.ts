@@ -6,13 +6,13 @@ import { range } from "./batch.ts";
 import { calm } from "./tool/features.ts";
 import { World } from "./world.ts";
 
-/** The cluster reaches version 12 after a third of the run. */
+/** The cluster reaches version 13 after a third of the run. */
 const PROFILE = {
   ...{ nodes: 3, clients: 2, thinkMs: 100, delayMs: 1, diskMs: 1, faultyMs: 6_000, upgradeMs: 2_000 },
   ...{ limiters: 1, billers: 1, authors: true, crashEveryMs: 1_500, transferEveryMs: 800 },
 };
 
-it("each change has one record with its author through crashes, in logs of cluster versions 11 and 12", {
+it("each change has one record with its author through crashes, in logs of cluster versions 12 and 13", {
   timeout: 300_000,
 }, () => {
   const cases = collectChangeCases(() => {
@@ -26,7 +26,7 @@ it("each change has one record with its author through crashes, in logs of clust
     ...kinds,
     "an author",
     "an outdated assignment",
-    `a change in payload format ${versionFormats(11).payload}`,
+    `a change in payload format ${versionFormats(12).payload}`,
   ];
   expect(
     required.filter((name) => !cases.has(name)),

@@ -5,13 +5,13 @@ import { range } from "./batch.ts";
 import { calm } from "./tool/features.ts";
 import { World } from "./world.ts";
 
-/** The cluster reaches version 12 after a third of the run. */
+/** The cluster reaches version 13 after a third of the run. */
 const PROFILE = {
   ...{ nodes: 3, clients: 2, thinkMs: 100, delayMs: 1, diskMs: 1, faultyMs: 6_000, upgradeMs: 2_000 },
   ...{ limiters: 1, billers: 1, safeDefaults: true, crashEveryMs: 1_500, transferEveryMs: 800 },
 };
 
-it("billing matches the reference model in logs of cluster versions 11 and 12, and reaches the rules of version 11", {
+it("billing matches the reference model in logs of cluster versions 12 and 13, and reaches the rules of version 11", {
   timeout: 300_000,
 }, () => {
   const seen = new Set<string>();
@@ -19,7 +19,7 @@ it("billing matches the reference model in logs of cluster versions 11 and 12, a
     const drawn = new World(seed, { length: "short" }).profile;
     const world = new World(seed, { length: "short", profile: { ...calm(drawn), ...PROFILE } });
     world.run();
-    const formats = [10, 11].filter((format) => world.modelCases.has(`entries of payload format ${format}`));
+    const formats = [11, 12].filter((format) => world.modelCases.has(`entries of payload format ${format}`));
     if (formats.length === 2) for (const name of world.modelCases) seen.add(name);
   }
   expect(
