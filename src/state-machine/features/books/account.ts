@@ -89,6 +89,7 @@ export class OpenAccount implements Draft<Account> {
     const at = this.grants.findIndex(({ id }) => id === grant.id);
     const isListed = grant.left > 0n && !grant.isVoided;
     if (at >= 0) this.grants = isListed ? this.grants.with(at, grant) : this.grants.toSpliced(at, 1);
+    // `dropExpired` removes a prefix of this list, and the `:live` row has the last grant's expiry.
     else if (isListed)
       this.grants = [...this.grants, grant].sort(
         (a, b) => (a.expiresAt ?? NEVER) - (b.expiresAt ?? NEVER) || a.serial - b.serial,
