@@ -45,7 +45,7 @@ async function readDue(): Promise<number | undefined> {
 }
 
 describe("the queue of --then", () => {
-  it("retries, sends the newest backup first, and after a restart only what a changed command may lack", async () => {
+  it("retries, sends the newest backup first and last, and after a restart only what a changed command may lack", async () => {
     const folder = makeFolder();
     const list = join(makeFolder(), "list");
     const names = await addBackups(folder, 1, 2, 3);
@@ -55,14 +55,14 @@ describe("the queue of --then", () => {
     await until(async () => ((await readDue()) ?? Number.NaN) < Date.now(), "an overdue backup");
     writeFileSync(`${list}.up`, "");
     await until(async () => ((await readDue()) ?? 0) > Date.now() + HOUR_MS, "the next due time");
-    await until(() => readLines(list).length === 3, "three backups");
+    await until(() => readLines(list).length === 4, "three backups, and the newest again");
     await stopSchedule(first);
     for (const next of [command, `${command} # edited`]) {
       const schedule = start(folder, "--then", next);
       await schedule.until(/recent backup/);
       await stopSchedule(schedule);
     }
-    expect(readLines(list)).toEqual([...names, names[0]]);
+    expect(readLines(list)).toEqual([...names, names[0], names[0]]);
   });
 
   it("kills the process group of a command after --timeout, although its shell then exits with 0, and retries", async () => {
