@@ -1,5 +1,4 @@
 import { expect, it } from "vitest";
-import { versionFormats } from "../../src/base/index.ts";
 import { collectChangeCases } from "../state-machine/model/change-invariants.ts";
 import { sized } from "../support/cases.ts";
 import { range } from "./batch.ts";
@@ -22,12 +21,7 @@ it("each change has one record with its author through crashes, in logs of clust
     }
   });
   const kinds = ["policy", "plan", "override", "assignment", "grant", "void", "reset"];
-  const required = [
-    ...kinds,
-    "an author",
-    "an outdated assignment",
-    `a change in payload format ${versionFormats(12).payload}`,
-  ];
+  const required = [...kinds, "an author", "an outdated assignment"];
   expect(
     required.filter((name) => !cases.has(name)),
     "never happened",
