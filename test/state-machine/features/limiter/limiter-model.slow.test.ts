@@ -305,6 +305,14 @@ describe("the limiter", () => {
     ).toEqual([]);
   });
 
+  it.each([
+    [91, "max is lowered after an adopted period has become a fragment"],
+    [289, "an earlier allowance includes an increment of a period without a row"],
+    [291, "an earlier allowance includes a run of increments of a period without a row"],
+  ])("matches the reference model in seed %i, where %s", (seed) => {
+    expectAgreement(seed, WIDE, undefined, undefined, namedPeriodHistory);
+  });
+
   it("matches the reference model when the subjects are IP addresses", () => {
     for (let seed = 1; seed <= slowCases(50); seed++)
       expectAgreement(seed, WIDE, undefined, 0, addressHistory);
