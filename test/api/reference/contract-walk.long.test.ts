@@ -133,7 +133,11 @@ async function requestWithWork(bench: Bench, operation: RouteOperation): Promise
   }
   if (operation.id !== "applyPolicyExpiry") return sent;
   const expiry = { afterMs: 60_000 };
+  // From cluster version 13 on, an increment gives a policy's period no TTL of its own.
+  const { logVersion } = service;
+  service.logVersion = 12;
   await service.write({ operation: { kind: "add", key: "api:acme:2026-01", by: 1n, expiry } });
+  service.logVersion = logVersion;
   return { ...sent, path: "/v1/policies/api/apply-expiry" };
 }
 
