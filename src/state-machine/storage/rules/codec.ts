@@ -2,7 +2,7 @@
  * The encodings of rules, which operations and rows share. Absent fields are null.
  *
  *     rule      max, algorithm, windowMs?, burst?, keepMs?                   `algorithm` is an index into `ALGORITHMS`
- *     policy    [unit?, enforce, zone?, anchor?, ...rule, lateMs?, hasIpSubjects?, notifyAt?, maxOverage?, notifyBelow?, blockMs?]
+ *     policy    [unit?, enforce, zone?, anchor?, ...rule, lateMs?, hasIpSubjects?, notifyAt?, maxOverage?, notifyBelow?, blockMs?, measure?, keepEventsMs?]
  *     override  [max?, burst?, enforce?, zone?, anchor?, fullSubject?, maxOverage?]
  *     patch     [[name, value?] ...]                                         sorted by the names of the API
  */
@@ -21,6 +21,7 @@ import { PERIOD_UNITS } from "../periods/periods.ts";
 import { POLICY_NAME, policyProblem, SUBJECT_BYTES_MAX } from "./rules.ts";
 import {
   ALGORITHMS,
+  MEASURES,
   type OverrideSettings,
   type PolicySettings,
   type Rule,
@@ -128,6 +129,8 @@ export function encodePolicySettings(settings: PolicySettings): Wire {
     encodeAmount(maxOverage),
     encodeAmount(notifyBelow),
     settings.blockMs,
+    settings.measure && MEASURES.indexOf(settings.measure),
+    settings.keepEventsMs,
   ]);
 }
 
@@ -146,6 +149,8 @@ export function decodePolicySettings(value: unknown): PolicySettings {
     ...(wire.isSet(rule[RULE_FIELDS + 3]) && { maxOverage: decodeMax(rule[RULE_FIELDS + 3]) }),
     ...(wire.isSet(rule[RULE_FIELDS + 4]) && { notifyBelow: decodePositive(rule[RULE_FIELDS + 4]) }),
     ...(wire.isSet(rule[RULE_FIELDS + 5]) && { blockMs: decodeDuration(rule[RULE_FIELDS + 5]) }),
+    ...(wire.isSet(rule[RULE_FIELDS + 6]) && { measure: decodeChoice(rule[RULE_FIELDS + 6], MEASURES) }),
+    ...(wire.isSet(rule[RULE_FIELDS + 7]) && { keepEventsMs: decodeDuration(rule[RULE_FIELDS + 7]) }),
   };
   const problem = policyProblem(settings);
   if (problem !== undefined) throw new MalformedBytes(problem);

@@ -7,6 +7,10 @@ export const ALGORITHMS = ["fixed", "sliding", "bucket", "concurrent"] as const;
 
 export type Algorithm = (typeof ALGORITHMS)[number];
 
+/** A policy without a measure counts the sum. */
+export const MEASURES = ["distinct", "peak"] as const;
+export type Measure = (typeof MEASURES)[number];
+
 export interface Rule {
   /** The total cost that is allowed in one window or period. */
   readonly max: bigint;
@@ -50,6 +54,9 @@ export interface PolicySettings extends Rule, Calendar {
   readonly subjects?: Exclude<SubjectMode, "text"> | undefined;
   /** How long a window or a bucket refuses a subject that has exceeded it. */
   readonly blockMs?: number | undefined;
+  readonly measure?: Measure | undefined;
+  /** How long after its end a period keeps its events; as long as its counter by default. */
+  readonly keepEventsMs?: number | undefined;
 }
 
 /** The settings that decide how long a period stays open and its counter exists, from the cluster time `since` on. */

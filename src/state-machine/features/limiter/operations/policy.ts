@@ -10,7 +10,7 @@
  *     result  [overrides, startsPeriod, before?, after?]
  */
 
-import { RESTORED_OVERRIDES_VERSION } from "../../../../base/index.ts";
+import { MEASURES_VERSION, RESTORED_OVERRIDES_VERSION } from "../../../../base/index.ts";
 import { badKey, decodeMs } from "../../../storage/encoding/fields.ts";
 import {
   decodeCount,
@@ -73,8 +73,15 @@ function settingsBytes(operation: PutPolicy | PutOverride): number {
   return isExtended(operation) ? 2 * SETTINGS_BYTES : SETTINGS_BYTES;
 }
 
+function hasVersion13Field({ settings, patch = {} }: PutPolicy): boolean {
+  return (
+    (settings?.measure ?? settings?.keepEventsMs) !== undefined || "measure" in patch || "keepEvents" in patch
+  );
+}
+
 export const POLICY: Definition<PutPolicy> = {
   tags: [POLICY_TAG, EXTENDED_POLICY_TAG],
+  version: (operation) => (hasVersion13Field(operation) ? MEASURES_VERSION : 0),
   bytes: settingsBytes,
   textProblem: () => undefined,
   ...tupleCodec<PutPolicy>(
