@@ -45,9 +45,8 @@ export function readInventory(
   >();
   for (const policy of policies) {
     const { subject } = withNetwork(policy.settings, { subject: given });
-    const owner = owners.get(`${policy.name}:${subject}`) ?? { policy: policy.name, subject, lineages: [] };
-    owner.lineages.push(lineageSet(policy));
-    owners.set(`${policy.name}:${subject}`, owner);
+    const empty = { policy: policy.name, subject, lineages: [] };
+    owners.getOrInsert(`${policy.name}:${subject}`, empty).lineages.push(lineageSet(policy));
   }
   const subjects = [...new Set([given, ...[...owners.values()].map(({ subject }) => subject)])];
   const notices = subjects.flatMap((subject) => findNotices(source, subject));

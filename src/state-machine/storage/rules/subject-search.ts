@@ -68,7 +68,7 @@ export function subjectRanges(
     return own.flatMap((one): SubjectRange[] => {
       const start = one.slice(prefix.length);
       for (const { name, limits } of plans)
-        if (limits.has(policy.name)) planned.set(start, (planned.get(start) ?? new Set<string>()).add(name));
+        if (limits.has(policy.name)) planned.getOrInsert(start, new Set()).add(name);
       return [
         { table: "rules", set, prefix: ":", start },
         { table: "limit_states", prefix, start },
