@@ -63,6 +63,7 @@ export function describeUsage(
     resetAfterMs: resetAt === undefined ? null : Math.max(0, resetAt - time),
     windowMs,
     key: verdict.counter,
+    measure: verdict.measure,
     enforce: verdict.isEnforced,
     override: override?.settings && describeSettings(override.settings),
     fromPlan: (planned ?? zone ?? anchor) ? describeSettings({ ...planned, zone, anchor }) : undefined,

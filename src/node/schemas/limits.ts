@@ -3,7 +3,7 @@
 import { z } from "zod";
 import { type FieldName, type FieldScope, type FieldValue, mapFields } from "../../base/index.ts";
 import { int64, whole } from "./fields.ts";
-import { eventFields, warnings } from "./usage.ts";
+import { eventFields, measure, warnings } from "./usage.ts";
 
 const usage = z.object({
   limit: int64.describe("The most that can be used at once: `max`, or the `burst` of a bucket"),
@@ -25,6 +25,7 @@ const usage = z.object({
     .nullable()
     .describe("The length of the window or period, or the time that a full bucket takes to drain"),
   key: z.string().describe("The key of the counter. Only periods and fixed limits have one").optional(),
+  measure,
 });
 
 const verdict = z.object({

@@ -92,6 +92,8 @@ const HAS_EVENT = 65_536;
 const IS_HELD = 131_072;
 const HAS_SMALL = 262_144;
 const HAS_ENCODED = 524_288;
+const IS_DISTINCT = 1_048_576;
+const IS_PEAK = 2_097_152;
 
 function flagIfSet(field: unknown, flag: number): number {
   return field === undefined ? 0 : flag;
@@ -185,13 +187,14 @@ class Packer {
       this.#number(verdict.resetAt ?? -1);
       this.#number(verdict.retryAfterMs ?? -1);
       this.#string(verdict.counter ?? "");
-      const { extra, slot, blockedUntil, held, event } = verdict;
+      const { extra, slot, blockedUntil, held, event, measure } = verdict;
       this.#number(
         flagIfSet(extra, HAS_AMOUNT) |
           flagIfSet(slot, HAS_HOLD) |
           flagIfSet(blockedUntil, HAS_EXPIRY) |
           flagIfSet(held, HAS_HELD) |
-          flagIfSet(event, HAS_EVENT),
+          flagIfSet(event, HAS_EVENT) |
+          flagIfSet(measure, measure === "peak" ? IS_PEAK : IS_DISTINCT),
       );
       if (extra !== undefined) this.#int64(extra);
       if (slot !== undefined) {
@@ -358,6 +361,8 @@ class Unpacker {
     if ((flags & HAS_AMOUNT) !== 0) verdict.extra = this.#int64();
     if ((flags & HAS_HOLD) !== 0) verdict.slot = { id: this.#string(), until: this.#number() };
     if ((flags & HAS_EXPIRY) !== 0) verdict.blockedUntil = this.#number();
+    if ((flags & IS_DISTINCT) !== 0) verdict.measure = "distinct";
+    if ((flags & IS_PEAK) !== 0) verdict.measure = "peak";
     return this.#withHeldAndEvent<Verdict>(verdict, flags);
   }
 

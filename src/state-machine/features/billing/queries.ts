@@ -11,7 +11,7 @@ import { PLANS } from "../../storage/rules/plan-rows.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import type { Policy } from "../../storage/rules/types.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
-import type { AsEntry } from "../../types.ts";
+import type { AsEntry, Measure } from "../../types.ts";
 import { liveState } from "../books/limit-states.ts";
 import { type BalanceView, readBalance } from "../books/read-balance.ts";
 import { findAboveLimit } from "./above-limit.ts";
@@ -59,6 +59,7 @@ export interface PeriodAmounts extends Pick<UsedPeriod, "used" | "held"> {
   /** See above-limit.ts. */
   readonly aboveLimit: bigint;
   readonly plans: readonly PlanPhase[];
+  readonly measure?: Measure | undefined;
   /** With `groupBy`. The rest of `used` is in no subtotal. */
   readonly subtotals?: Subtotals | undefined;
 }
@@ -210,6 +211,7 @@ export function createAmountReader(
       grantedSinceReset,
       debt,
       plans: history.plans(from, until),
+      measure: policy.settings.measure,
       subtotals: query.groupBy && workingSet.eventLog.subtotals(key, query.groupBy),
     };
   };

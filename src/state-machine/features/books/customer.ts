@@ -101,7 +101,7 @@ function changeFragments(
     Customer.change(view, writer, limits, period, readBalance(view, limits, period), LEDGER_ONLY);
 }
 
-/** Like {@link changeFragments}, after a refund. The remainder of the refund undoes the draws of the other fragments. */
+/** Like {@link changeFragments}, after a refund. The remainder of the refund undoes the draws of the other fragments, if they share an allowance. */
 function shareRefund(
   view: LimitView,
   writer: LimitWriter,
@@ -109,6 +109,7 @@ function shareRefund(
   { name, from, paidFrom }: StoredPeriod,
   remainder: bigint,
 ): void {
+  if (limits.owner.policy.settings.measure !== undefined) return;
   let rest = remainder;
   for (const other of listSharing(view, limits, [from])) {
     const balance = readBalance(view, limits, other);

@@ -27,12 +27,14 @@ export function readBalance(
   return readFragment(view, limits, period, { max, recorded, sharing: readSharing(view, limits, period) });
 }
 
+/** With a measure, two fragments can have the same users or seats, so each has its own allowance. */
 export function readSharing(
   view: BalanceView,
   limits: LimitHistory,
   period: PaidPeriod,
 ): Sharing | undefined {
-  if (!isSharing(view, limits, period)) return undefined;
+  if (!isSharing(view, limits, period) || limits.owner.policy.settings.measure !== undefined)
+    return undefined;
   const { paidFrom, spillUntil, until } = period;
   return {
     own: paidFrom === undefined ? undefined : sumFragments(view, limits, period, paidFrom),

@@ -2,8 +2,16 @@
 
 import { defined } from "../../../base/index.ts";
 import { idSetName } from "../../storage/tables/id-sets.ts";
+import { findMeasure } from "../../storage/transaction/direct-writes.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
-import { type CounterRow, type EventRecord, type EventState, NO_AMOUNTS, type Sum } from "../../types.ts";
+import {
+  type CounterRow,
+  type EventRecord,
+  type EventState,
+  type Measure,
+  NO_AMOUNTS,
+  type Sum,
+} from "../../types.ts";
 
 export interface StatementQuery {
   readonly kind: "statement";
@@ -31,6 +39,8 @@ export interface Statement {
   readonly recorded: Sum;
   readonly events: readonly ListedEvent[];
   readonly more: boolean;
+  /** Set if the counter is a period of a live policy with a measure. */
+  readonly measure?: Measure;
   /** With `label`: the position of the last event that the page has examined. Otherwise that is the last of `events`. */
   readonly examinedTo?: number | undefined;
   /** The state of the query's `id`. An ID that `once` has recorded is not in `events`. */
@@ -41,6 +51,12 @@ export interface Statement {
 const LABEL_SCAN_MAX = 2_000;
 
 export function readStatement(workingSet: WorkingSet, query: StatementQuery): Statement {
+  const page = readPage(workingSet, query);
+  const measure = findMeasure(workingSet, query.key);
+  return measure === undefined ? page : { ...page, measure };
+}
+
+function readPage(workingSet: WorkingSet, query: StatementQuery): Statement {
   const { kind, key, id, label, isNewestFirst, limit } = query;
   const row = workingSet.read(key);
   const { count, amount } = row === undefined ? NO_AMOUNTS : workingSet.eventLog.sum(key);

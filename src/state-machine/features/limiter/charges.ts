@@ -19,10 +19,10 @@ import { Block } from "./block.ts";
 import { chooseCandidate, periodKeys } from "./legacy/period-target.ts";
 import { WeightedWindow } from "./legacy/weighted-window.ts";
 import { findEvent } from "./limit-events.ts";
+import { findQuotaMeter } from "./measures.ts";
 import type { OpenEvent } from "./meters.ts";
 import { Bucket, CounterMeter, type CounterTarget, type Meter } from "./meters.ts";
 import { PeriodCharge, type PeriodWrites } from "./period-charge.ts";
-import { QuotaMeter } from "./quota-meter.ts";
 import { SlidingWindow } from "./sliding-window.ts";
 import { SLOTS_SUFFIX, SlotMeter } from "./slots.ts";
 import { type Limit, limitKey } from "./types.ts";
@@ -242,7 +242,7 @@ function openCounter(view: LimitView, limit: Limit, found: FoundRule): Charge | 
   const reserved = reservedAt === undefined ? undefined : event?.hold?.hold?.by;
   const meter =
     history !== undefined && isStored(period)
-      ? new QuotaMeter(
+      ? new (findQuotaMeter(history.owner.policy.settings.measure))(
           view,
           { key, period, history, at: event?.at ?? limit.at ?? view.time, reservedAt, reserved },
           dated,

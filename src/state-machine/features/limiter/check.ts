@@ -70,6 +70,8 @@ function openCharges(view: LimitView, rules: RuleRows, check: Check, found?: Fou
   for (const limit of check.limits) {
     const charge = openCharge(view, rules, limit, found);
     if ("code" in charge) return { refusal: charge, position: charges.length };
+    const refusal = charge.meter.refuse?.(check, limit);
+    if (refusal !== undefined) return { refusal, position: charges.length };
     for (const { meter } of charges)
       if (sharesCount(meter, charge.meter)) return { refusal: SHARED_COUNT, position: charges.length };
     if (check.isUsage === true) charge.isEnforced = false;
@@ -268,11 +270,12 @@ function toVerdict(
     retryAfterMs,
     counter: meter.counter,
   };
-  const { held, extra, slot } = meter;
+  const { held, extra, slot, measure } = meter;
   if (held) verdict.held = clampToInt64(held);
   if (event !== undefined) verdict.event = event;
   if (extra) verdict.extra = clampToInt64(extra);
   if (slot !== undefined) verdict.slot = slot;
+  if (measure !== undefined) verdict.measure = measure;
   if (block?.until !== undefined && isEnforced) {
     verdict.blockedUntil = block.until;
     verdict.resetAt &&= Math.max(verdict.resetAt, block.until);

@@ -11,7 +11,7 @@ import { overflow } from "../../storage/transaction/results.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
 import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
 import { OFFSET_SUFFIX } from "../../storage/working-set/limit-state-rows.ts";
-import type { EventRecord, EventResult, Expiry, Period, Slot } from "../../types.ts";
+import type { EventRecord, EventResult, Expiry, Measure, Period, Slot } from "../../types.ts";
 import { isInt64 } from "../../validate.ts";
 import {
   type Change,
@@ -68,6 +68,9 @@ export interface Meter {
    * usage, once the meter is stored.
    */
   readonly needsExpiry?: boolean;
+  readonly measure?: Measure;
+  /** Why the meter takes no call of this form, whatever its usage. */
+  refuse?(check: Check, limit: Limit): CommandRefusal | undefined;
   /** How much the call raises the usage. Undefined if the meter has counted it already. */
   amount(call: Call): bigint | undefined;
   /** Whether an amount that does not fit now fits the limit that applied at the call's timestamp. */
@@ -289,6 +292,11 @@ export class CounterMeter implements Meter {
     return 0n;
   }
 
+  /** The amount that a call with this cost adds to the counter. */
+  protected toAmount(cost: bigint): bigint {
+    return cost;
+  }
+
   #limitRefund(cost: bigint): bigint {
     return cost >= 0n ? cost : greater(cost, lesser(0n, -this.#refundable - this.usedElsewhere));
   }
@@ -351,7 +359,7 @@ export class CounterMeter implements Meter {
     const { cost: requested, label } = limit;
     let result: EventResult | undefined;
     // A recorded ID cannot be held again.
-    if (event === undefined || (isRetry && event.state === "recorded")) this.add(requested);
+    if (event === undefined || (isRetry && event.state === "recorded")) this.add(this.toAmount(requested));
     else {
       // Replacing a hold lowers the counter even if the cost is not a refund.
       const lowered = requested < 0n ? amount - requested : amount;
@@ -395,7 +403,8 @@ export class CounterMeter implements Meter {
     const reserved = event.hold?.hold?.by ?? 0n;
     this.#value -= reserved;
     this.#held -= reserved;
-    const by = isExact ? event.requested : this.#limitRefund(event.requested);
+    const amount = this.toAmount(event.requested);
+    const by = isExact ? amount : this.#limitRefund(amount);
     this.#value += by;
     if (event.heldUntil !== undefined) this.#held += by;
     this.#offset = lesser(this.#offset, greater(0n, this.#refundable));

@@ -77,6 +77,7 @@ export class PeriodCharge {
   }
 
   #chooseForEvent(own: Located, id: string): Choice | undefined {
+    if (this.#owner.policy.settings.measure !== undefined) return this.#chooseForMeasure(own, id);
     const referrals: string[] = [];
     if (!own.isExpired) this.#addReferrals(referrals, own.covering, id);
     if (this.#view.behavior.searchesBothNeighbours) this.#addReferrals(referrals, own.neighbours, id);
@@ -93,6 +94,17 @@ export class PeriodCharge {
       return { target: found.target, event: found.event, lateness };
     const current = this.#periods.locate(this.#view.time, running, true);
     return current && this.#search(current, id, []);
+  }
+
+  /**
+   * A user or a reading belongs to the period of its timestamp, so no other period is searched, and `ifClosed` moves nothing. A
+   * refund must apply only once, even if a late request has since ended its period before that timestamp.
+   */
+  #chooseForMeasure(own: Located, id: string): Choice {
+    const covering = this.#limit.cost < 0n ? own.covering : [own.period];
+    const searched = { period: own.period, covering, neighbours: [], isExpired: own.isExpired };
+    const { target, event } = this.#search(searched, id, []);
+    return { target, event, lateness: this.#findLateness(searched) };
   }
 
   #addReferrals(referrals: string[], periods: readonly StoredPeriod[], id: string): void {

@@ -10,6 +10,7 @@ import { findOverrideAt } from "../../storage/rules/plan-calendars.ts";
 import { PLANS } from "../../storage/rules/plan-rows.ts";
 import { mayHaveOverrideRows, RULES, type RuleRows } from "../../storage/rules/rule-rows.ts";
 import {
+  ADOPTED_SUMS,
   applyPatch,
   CALENDARS_MAX,
   NO_POLICY,
@@ -17,11 +18,12 @@ import {
   POLICY_CHANGED,
   policyConflict,
   policyProblem,
+  refuseOtherMeasure,
   toCalendarChange,
   withCalendar,
 } from "../../storage/rules/rules.ts";
 import type { Policy, PolicySettings, RulePatch, Stamp } from "../../storage/rules/types.ts";
-import type { Transaction } from "../../storage/transaction/transaction.ts";
+import type { CommandRefusal, Transaction } from "../../storage/transaction/transaction.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { OpenTotals } from "../../types.ts";
 import { startExpirySweep } from "../billing/expiry-changes.ts";
@@ -45,7 +47,10 @@ export interface PutPolicy {
   readonly patch?: RulePatch;
   /** `settings` without the fields that a PUT has kept, which may differ in a retry. Only the fingerprint uses it. */
   readonly requested?: PolicySettings;
-  /** See `policyConflict`. Like `adopts`, this is not part of the fingerprint, because it may differ in a retry. */
+  /**
+   * See `policyConflict`. With a measure, it is false whenever counters have the prefix, even with `adopts`. Like `adopts`, this is
+   * not part of the fingerprint, because it may differ in a retry.
+   */
   readonly mayCreate: boolean;
   /** A new policy continues the periods, calendars, closings and limits of a deleted one with its name and `per`. */
   readonly adopts?: true;
@@ -94,7 +99,7 @@ function decideRestoredOverride(
 }
 
 function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Decided<RuleResult> {
-  const { name, patch, mayCreate } = operation;
+  const { name, patch } = operation;
   const before = rules.policy(name);
   if (patch !== undefined && before === undefined) return NO_POLICY;
   const settings = patch && before ? applyPatch(before.settings, patch) : operation.settings;
@@ -114,11 +119,10 @@ function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Deci
   // Once its counters have expired, nothing asks for `adopt`, but their events may still be redelivered.
   const adopts = operation.adopts ?? Boolean(deleted?.past?.lastExpired);
   const adopted = adopts ? deleted : undefined;
-  if (adopted !== undefined && adopted.settings.subjects !== settings.subjects) return OTHER_SUBJECTS;
-  const conflict = policyConflict(
-    { before, policies: rules.policyCount, time: stamp.since },
-    { settings, mayCreate },
-  );
+  const mayCreate = operation.mayCreate || (operation.adopts === true && settings.measure !== undefined);
+  const conflict =
+    (before === undefined ? refuseAdoption(operation, settings, deleted, adopted) : undefined) ??
+    policyConflict({ before, policies: rules.policyCount, time: stamp.since }, { settings, mayCreate });
   if (conflict !== undefined) return conflict;
   const change = toCalendarChange(stamp, settings);
   const history = before?.calendars ?? adopted?.calendars.slice(1 - CALENDARS_MAX);
@@ -164,6 +168,20 @@ function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Deci
     if (earlier !== undefined) startExpirySweep(transaction, earlier, policy);
   };
   return { ...result, store };
+}
+
+/** Why a new policy cannot continue the deleted policy, or count in the counters that have its prefix. */
+function refuseAdoption(
+  { mayCreate }: PutPolicy,
+  { subjects, measure }: PolicySettings,
+  deleted: Policy | undefined,
+  adopted: Policy | undefined,
+): CommandRefusal | undefined {
+  if (adopted !== undefined && adopted.settings.subjects !== subjects) return OTHER_SUBJECTS;
+  if (adopted !== undefined && adopted.settings.measure !== measure)
+    return refuseOtherMeasure(adopted.settings);
+  const hasSums = !mayCreate && deleted?.settings.measure === undefined;
+  return hasSums && measure !== undefined ? ADOPTED_SUMS : undefined;
 }
 
 function discardRows(transaction: Transaction, policy: Policy): void {

@@ -1,14 +1,14 @@
 /**
  * The encoding of a verdict. Absent fields are null.
  *
- *     [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?, held?, event?, extra?, [slot, until]?, blockedUntil?]
+ *     [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?, held?, event?, extra?, [slot, until]?, blockedUntil?, measure?]
  */
 
 import * as wire from "../../storage/encoding/wire.ts";
 import { decodeOptional } from "../../storage/encoding/wire.ts";
 import type { WireWriter } from "../../storage/encoding/wire-writer.ts";
-import { decodeBoolean } from "../../storage/rules/codec.ts";
-import type { Verdict } from "../../types.ts";
+import { decodeBoolean, decodeChoice } from "../../storage/rules/codec.ts";
+import { MEASURES, type Verdict } from "../../types.ts";
 import { decodeEventResult, encodeEventResult } from "../events/event-result.ts";
 
 export function writeVerdict(out: WireWriter, verdict: Verdict): void {
@@ -28,6 +28,7 @@ export function writeVerdict(out: WireWriter, verdict: Verdict): void {
     extra && wire.wireInt64(extra),
     slot && [wire.wireString(slot.id), slot.until],
     verdict.blockedUntil,
+    verdict.measure && MEASURES.indexOf(verdict.measure),
   ]);
 }
 
@@ -46,6 +47,7 @@ export function decodeVerdict(value: unknown): Verdict {
     extra,
     slot,
     blockedUntil,
+    measure,
   ] = wire.decodeArray(value);
   const [id, until] = decodeOptional(slot, wire.decodeArray) ?? [];
   return {
@@ -62,5 +64,6 @@ export function decodeVerdict(value: unknown): Verdict {
     ...(wire.isSet(extra) && { extra: wire.decodeInt64(extra) }),
     ...(wire.isSet(id) && { slot: { id: wire.decodeString(id), until: wire.decodeCount(until) } }),
     ...(wire.isSet(blockedUntil) && { blockedUntil: wire.decodeCount(blockedUntil) }),
+    ...(wire.isSet(measure) && { measure: decodeChoice(measure, MEASURES) }),
   };
 }

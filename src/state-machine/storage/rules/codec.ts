@@ -14,6 +14,7 @@ import {
   KEY_BYTES_MAX,
   POLICY_FIELDS,
 } from "../../../base/index.ts";
+import { MEASURES } from "../../types.ts";
 import { utf8Bytes } from "../../validate.ts";
 import * as wire from "../encoding/wire.ts";
 import { decodeOptional, MalformedBytes, type Wire } from "../encoding/wire.ts";
@@ -21,7 +22,6 @@ import { PERIOD_UNITS } from "../periods/periods.ts";
 import { POLICY_NAME, policyProblem, SUBJECT_BYTES_MAX } from "./rules.ts";
 import {
   ALGORITHMS,
-  MEASURES,
   type OverrideSettings,
   type PolicySettings,
   type Rule,

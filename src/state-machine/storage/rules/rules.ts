@@ -59,7 +59,7 @@ export function policyProblem(settings: PolicySettings): string | undefined {
     return "a policy needs window or per";
   const { lateMs, keepMs = Number.POSITIVE_INFINITY } = settings;
   if (lateMs !== undefined && settings.unit === undefined) return "lateEvents needs per";
-  for (const name of ["notifyAt", "notifyBelow", "maxOverage"] as const)
+  for (const name of ["notifyAt", "notifyBelow", "maxOverage", "measure"] as const)
     if (settings[name] !== undefined && settings.unit === undefined) return `${name} needs per`;
   if (settings.blockMs !== undefined && settings.windowMs === undefined) return "blockFor needs window";
   if (lateMs !== undefined && keepMs <= lateMs) return "expires must be longer than lateEvents";
@@ -107,6 +107,16 @@ export const OTHER_SUBJECTS: RuleRefusal = conflict(
   "The field subjects cannot be added or removed. Keep it as it is, or create a policy with another name.",
 );
 
+export function refuseOtherMeasure({ measure }: PolicySettings): RuleRefusal {
+  return conflict(
+    `The policy has counted with the measure ${measure ?? "sum"}, which cannot be changed. Keep it, or create a policy with another name.`,
+  );
+}
+
+export const ADOPTED_SUMS: RuleRefusal = conflict(
+  "Counters already have the prefix of this policy. A policy with a measure adopts only those of a deleted policy with the same per and measure. Choose another name, and import the events as usage.",
+);
+
 /**
  * Why a policy cannot get these settings.
  * @param mayCreate - false if counters have the policy's prefix, and the client has not asked to adopt them.
@@ -128,6 +138,7 @@ export function policyConflict(
   if (before.settings.subjects !== settings.subjects) return OTHER_SUBJECTS;
   const { unit, windowMs, algorithm } = before.settings;
   if (unit === settings.unit && windowMs === settings.windowMs && algorithm === settings.algorithm) {
+    if (before.settings.measure !== settings.measure) return refuseOtherMeasure(before.settings);
     const problem = closingProblem(before.closings, settings, time);
     return problem === undefined ? undefined : conflict(problem);
   }

@@ -1,15 +1,12 @@
 /** The rules of rate limits and quotas: policies and overrides. */
 
 import type { FieldName, SubjectMode } from "../../../base/index.ts";
+import type { Measure } from "../../types.ts";
 import type { PeriodUnit } from "../periods/periods.ts";
 
 export const ALGORITHMS = ["fixed", "sliding", "bucket", "concurrent"] as const;
 
 export type Algorithm = (typeof ALGORITHMS)[number];
-
-/** A policy without a measure counts the sum. */
-export const MEASURES = ["distinct", "peak"] as const;
-export type Measure = (typeof MEASURES)[number];
 
 export interface Rule {
   /** The total cost that is allowed in one window or period. */

@@ -1,6 +1,7 @@
 /** Keeps operations on counters from changing the invoices of a live policy. */
 
 import type { Behavior } from "../../behavior.ts";
+import type { Measure } from "../../types.ts";
 import { PERIODS, type PeriodKey } from "../period-rows/period-rows.ts";
 import { isPeriodName, parseUtcPeriod } from "../periods/period-names.ts";
 import { closingTime } from "../rules/closing.ts";
@@ -53,6 +54,12 @@ const REFUSALS: Readonly<Record<DirectWrite, Conflict>> = {
   },
 };
 
+const MEASURED_PERIOD: Conflict = {
+  code: "POLICY_CONFLICT",
+  detail:
+    "The counter is a period of a policy with a measure, so only that policy can change it. Record usage or a refund, erase the subject, or delete the policy first.",
+};
+
 export const DECREMENTED_PERIOD: Conflict = {
   code: "POLICY_CONFLICT",
   detail:
@@ -84,6 +91,12 @@ export function namesPeriod(workingSet: WorkingSet, behavior: Behavior, key: str
   return split !== undefined && hasPeriodName(split);
 }
 
+/** The measure of the live policy whose period the key names. */
+export function findMeasure(workingSet: WorkingSet, key: string): Measure | undefined {
+  const split = splitPeriodKey(workingSet, key);
+  return split !== undefined && hasPeriodName(split) ? split.policy.settings.measure : undefined;
+}
+
 /** Returns undefined if no policy objects to the write. */
 export function refuseDirectWrite(
   workingSet: WorkingSet,
@@ -99,11 +112,14 @@ export function refuseDirectWrite(
       stored !== undefined && (write !== "count" || isClosed(split, stored.nominalUntil, now));
     return isRefused ? STORED_PERIOD : undefined;
   }
-  if (write === "count") return hasClosed(workingSet, now, split, counter) ? REFUSALS.count : undefined;
+  const hasMeasure = split.policy.settings.measure !== undefined;
+  if (write === "count" && !hasMeasure)
+    return hasClosed(workingSet, now, split, counter) ? REFUSALS.count : undefined;
   // A string or a hash from before the policy has no usage, and makes the checks of its period fail until it is deleted.
   if (write === "delete" && counter.small !== undefined) return undefined;
   if (!hasPeriodName(split)) return undefined;
-  return write === "delete" && isUnbilled(workingSet, now, split) ? undefined : REFUSALS[write];
+  if (write === "delete" && isUnbilled(workingSet, now, split)) return undefined;
+  return hasMeasure && write !== "expire" ? MEASURED_PERIOD : REFUSALS[write];
 }
 
 /** A counter on another calendar than its subject's is on no invoice, so it never closes. */
