@@ -23,6 +23,7 @@ interface Values extends Settings {
   readonly forced?: boolean;
   readonly updated?: number;
   readonly removed?: number;
+  readonly dropped?: number;
   readonly may?: PermissionPrefixes;
   readonly host?: string;
   readonly urlChanged?: boolean;
@@ -64,8 +65,10 @@ const PREDICATES: Readonly<Record<ChangeKind, (change: Change) => string>> = {
   void: describeVoid,
   reset: describeReset,
   erasure: describeErasure,
-  appliedExpiry: ({ policy, after: { updated = 0, removed = 0 } = {} }) =>
-    `gave ${countOf(updated, "period")} the expiry of the policy ${policy}, and removed ${countOf(removed, "period")}`,
+  appliedExpiry: ({ policy, after: { updated = 0, removed = 0, dropped } = {} }) =>
+    `gave ${countOf(updated, "period")} the expiry of the policy ${policy}, ` +
+    (dropped === undefined ? "" : `dropped the events of ${countOf(dropped, "period")}, `) +
+    `and removed ${countOf(removed, "period")}`,
   rebill: describeRebill,
   token: describeToken,
   access: describeAccess,

@@ -1,4 +1,4 @@
-/** `raftally policy apply-expiry`: counts the periods that would change, asks before it removes any, and changes them. */
+/** `raftally policy apply-expiry`: counts the periods that would change, asks before it deletes anything, and changes them. */
 
 import { countOf } from "../../base/index.ts";
 import type { AppliedExpiry } from "../../client/index.ts";
@@ -13,22 +13,27 @@ export function applyExpiry(
 ): Promise<number> {
   const [policy = ""] = parsed.positionals;
   const { dryRun, reason, yes, json } = parsed.values;
-  const formatDone = ({ updated, removed, incomplete }: AppliedExpiry): string =>
+  const formatDone = ({ updated, removed, dropped, incomplete }: AppliedExpiry): string =>
     `${countOf(updated, "period")} got another expiry, ${countOf(removed, "period")} removed` +
+    (dropped === undefined ? "" : `, ${countOf(dropped, "period")} lost the events`) +
     (incomplete ? " (or more, because a response was lost)" : "");
   return explainingErrors(parsed, terminal, `apply the expiry of the policy ${policy}`, async () => {
     const { policies } = createScanClient(parsed);
     const expected = await policies.applyExpiry(policy, { dryRun: true });
     const updated = countOf(expected.updated, "period");
     const removed = countOf(expected.removed, "period");
-    const preview = `${updated} would get another expiry, and ${removed} would be removed at once.`;
+    const dropped = expected.dropped && `the events of ${countOf(expected.dropped, "period")}`;
+    const preview =
+      `${updated} would get another expiry, and ${removed} would be removed at once.` +
+      (dropped ? ` The policy's keepEvents would drop ${dropped} at once.` : "");
     if (dryRun) {
       terminal.out(json ? JSON.stringify({ policy, ...expected }) : preview);
       return EXIT.done;
     }
-    const asks = expected.removed > 0 && !yes;
+    const lost = [expected.removed > 0 && `${removed}, invoiced or not`, dropped].filter(Boolean);
+    const asks = lost.length > 0 && !yes;
     if (asks || !json) terminal.error(preview);
-    if (asks && !(await confirmDeletion(terminal, `${removed}, invoiced or not`, "Nothing was changed.")))
+    if (asks && !(await confirmDeletion(terminal, lost.join(", and "), "Nothing was changed.")))
       return EXIT.refused;
     // This is needed even if the dry run has counted nothing, because it skips the stored periods that have no counter.
     const onProgress = json

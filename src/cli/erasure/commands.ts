@@ -34,7 +34,7 @@ export const applyExpiryCommand: Command = command({
   about: [
     "A stored period keeps its expiry when the policy's --expires is shortened. This command applies the current --expires to every period. " +
       "If some periods would have expired by now, it asks for confirmation, and removes them with their events, even if they are " +
-      "on no invoice. Rerun the command to resume if it is interrupted.",
+      "on no invoice. It also applies a --keep-events that was set or lowered, and asks before it drops events. Rerun the command to resume if it is interrupted.",
     "The token needs the policies and write permissions for the prefix NAME:.",
   ],
   positionals: ["NAME"],

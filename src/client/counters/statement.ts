@@ -5,7 +5,7 @@ import * as wire from "../encoding/wire.ts";
 import type { Age, GetOptions } from "../types.ts";
 
 export interface EventsOptions extends GetOptions {
-  /** Reads only the event with this ID. The result's `state` says whether the ID is free, held or recorded. */
+  /** Reads only the event with this ID. The result's `state` says whether the ID is free, held or recorded, or unknown if events were dropped. */
   readonly event?: string;
   /** Lists only the events with this label. A page can then be short or empty, and still have a `cursor`. */
   readonly label?: string;

@@ -15,6 +15,8 @@ export async function readStatementLines(
   for (let cursor: string | undefined; ;) {
     const page = await client.events(key, { limit: PAGE_MAX, cursor, signal });
     if (page.revision === 0) throw new Error("the period has expired or was deleted.");
+    if (page.dropped !== undefined)
+      throw new Error("the policy's keepEvents has dropped the period's events.");
     if (page.count > EVENTS_MAX)
       throw new Error(`more than ${formatInteger(EVENTS_MAX)} events. Use raftally events.`);
     for (const { event, label = "", by, at, recordedAt } of page.events)

@@ -29,6 +29,9 @@ const values = z.object({
   forced: z.boolean().describe("Whether an erasure had `force`").optional(),
   updated: whole.describe("The number of periods that have got the policy's expiry").optional(),
   removed: whole.describe("The number of periods that the policy's expiry has removed").optional(),
+  dropped: whole
+    .describe("The number of periods whose events the policy's `keepEvents` has dropped")
+    .optional(),
   included: bigInteger
     .describe("The included usage of a rebilled period, beside `granted` and `overage`")
     .optional(),

@@ -40,10 +40,15 @@ export const ERASURE_SCHEMAS = {
       ),
   }),
   AppliedExpiry: z.object({
-    updated: whole.describe("The number of periods whose counters have got another expiry"),
+    updated: whole.describe("The number of periods whose counters or events have got another expiry"),
     removed: whole.describe(
       "The number of periods whose counters were removed, because their new expiry has passed",
     ),
+    dropped: whole
+      .describe(
+        "The number of periods that drop their events at once, because `keepEvents` has passed. Absent if 0",
+      )
+      .optional(),
     next,
   }),
 };

@@ -67,7 +67,7 @@ export function answersAreTrue(
     // webhook-clients.ts checks what a delivery makes of these reads.
     if (query.kind === "policies" || query.kind === "notices") return;
     // erasures-hold.ts and limits-hold.ts check what an erasure or a new expiry makes of these reads.
-    if (["inventory", "plans", "grants", "outdatedPeriods"].includes(query.kind)) return;
+    if (["inventory", "plans", "grants", "outdatedPeriods", "keptEvents"].includes(query.kind)) return;
     if (query.kind === "getMany" && query.keys.length === 0) return;
     if (query.kind === "get") {
       const key = answer.kind === "get" && query.per !== undefined ? (answer.key ?? "") : query.key;

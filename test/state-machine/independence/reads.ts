@@ -76,6 +76,7 @@ function policyReads(table: WorkingSet, policy: Policy, keys: readonly string[])
       to: Number.MAX_SAFE_INTEGER,
       amountsMax: ALL,
     },
+    { kind: "keptEvents", policy, periods },
     { kind: "storedPeriods", policy, counters: periods, needsNext: false },
     { kind: "periodLimits", policy, periods, groupBy: "label", ends: [0, Number.MAX_SAFE_INTEGER] },
     ...[false, true].map((isForced) => ({ kind: "rebill", policy: policy.name, periods, isForced }) as const),

@@ -1,10 +1,11 @@
 /**
- * Gives a policy's periods its current expiry. The first phase visits the policy's counters. The second phase visits its stored
- * periods, some of which have no counter. It is a generator of reads and writes, so that the simulator can run it.
+ * Gives a policy's periods its current expiry and `keepEvents`. The first phase visits the policy's counters. The second phase
+ * visits its stored periods, some of which have no counter. It is a generator of reads and writes, so that the simulator can run it.
  */
 
 import {
   commandProblem,
+  countExpiryChange,
   decodeExpiryChanges,
   EXPIRY_PERIODS_MAX,
   type ExpiryChanges,
@@ -48,12 +49,15 @@ export function* applyExpiry(request: ExpiryRequest): Steps<ExpiryChanges & Pick
       position.phase === "counters"
         ? yield* listCounters(request, position.after)
         : yield* listPeriods(policy, position.after);
-    const changes =
+    const operation = { kind: "applyExpiry", policy: policy.name, periods } as const;
+    const dropsEvents = position.phase === "counters" && policy.settings.keepEventsMs !== undefined;
+    const changes: ExpiryChanges =
       isDryRun || periods.length === 0
         ? expected
-        : decodeExpiryChanges(yield* writeStep({ kind: "applyExpiry", policy: policy.name, periods }));
+        : decodeExpiryChanges(yield* writeStep({ ...operation, ...(dropsEvents && { dropsEvents }) }));
     total.updated += changes.updated;
     total.removed += changes.removed;
+    if (changes.dropped !== undefined) total.dropped = (total.dropped ?? 0) + changes.dropped;
     // Only counters are counted, so a dry run needs no second phase.
     position = isDryRun && next?.phase === "periods" ? undefined : next;
   } while (position !== undefined && !request.isLate());
@@ -65,13 +69,13 @@ function* listCounters({ policy, time }: ExpiryRequest, after: string): Reads<Pa
   const { rows, next } = yield* readAnswer({ kind: "periodCounters", ...range, limit: EXPIRY_PERIODS_MAX });
   const counters = yield* resolveCounters(policy, rows, false);
   if ("kind" in counters) throw new Interrupted(counters.detail);
-  const periods: NamedPeriod[] = [];
-  const expected: ExpiryChanges = { updated: 0, removed: 0 };
+  const found: { readonly named: NamedPeriod; readonly change: "updated" | "removed" | undefined }[] = [];
+  const keepsEvents = policy.settings.keepEventsMs === undefined;
   for (const { row, subject, period } of counters) {
     if (period === undefined) continue;
     const { name, from, until, nominalUntil = until, searchFrom = from } = period;
     const expiresAt = periodExpiry(policy, nominalUntil);
-    if (row.expiresAt === expiresAt) continue;
+    if (row.expiresAt === expiresAt && keepsEvents) continue;
     const named = {
       subject,
       name,
@@ -83,11 +87,16 @@ function* listCounters({ policy, time }: ExpiryRequest, after: string): Reads<Pa
       commandProblem({ operation: { kind: "applyExpiry", policy: policy.name, periods: [named] } })
     )
       continue;
-    expected[expiresAt !== undefined && expiresAt <= time ? "removed" : "updated"]++;
-    periods.push(named);
+    const change = expiresAt !== undefined && expiresAt <= time ? "removed" : "updated";
+    found.push({ named, change: row.expiresAt === expiresAt ? undefined : change });
   }
+  const { changes: ofEvents = [] } = keepsEvents
+    ? {}
+    : yield* readAnswer({ kind: "keptEvents", policy, periods: found.map(({ named }) => named) });
+  const expected: ExpiryChanges = { updated: 0, removed: 0 };
+  for (const [at, { change }] of found.entries()) countExpiryChange(expected, change, ofEvents[at]);
   return {
-    periods,
+    periods: found.flatMap(({ named, change }, at) => ((change ?? ofEvents[at]) ? named : [])),
     expected,
     next: { phase: next === undefined ? "periods" : "counters", after: next ?? "" },
   };

@@ -13,6 +13,7 @@ import { PLANS } from "../../storage/rules/plan-rows.ts";
 import { expireRow, NEVER } from "../../storage/transaction/expiry.ts";
 import { expireSessions, storeSessions } from "../../storage/transaction/sessions.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
+import { EVENTS_TIMER } from "../../storage/working-set/event-timers.ts";
 import { LIMIT_STATES } from "../../storage/working-set/limit-state-rows.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { Limits } from "../../types.ts";
@@ -26,6 +27,7 @@ const COSTS = {
   counter: 20,
   limitState: 10,
   periodTimer: 60,
+  eventsTimer: 100,
   planTimer: 60,
   /** For each limit of the plans between which a subject moves. */
   planLimit: 20,
@@ -136,6 +138,7 @@ function due<Row>(row: Row | undefined): Row {
 
 function stateCost(workingSet: WorkingSet, key: string): number {
   if (key.startsWith(PERIOD_TIMER)) return COSTS.periodTimer;
+  if (key.startsWith(EVENTS_TIMER)) return COSTS.eventsTimer;
   if (!key.startsWith(PLAN_TIMER)) return COSTS.limitState;
   const plans = workingSet.rows(PLANS);
   const { plan, next } = plans.assignment(key.slice(PLAN_TIMER.length));

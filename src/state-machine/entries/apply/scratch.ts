@@ -61,6 +61,7 @@ export class ScratchView extends OpenCounters {
       // The net effect of an increment is a set, so a period takes no write at all.
       refuseWrite: ({ key }) => (periods.has(key) ? SCRIPTED_PERIOD : undefined),
       isPeriod: () => false,
+      hasDroppedEvents: () => false,
       beginPeriod: () => undefined,
     };
   }

@@ -19,6 +19,7 @@ import {
   listOutdatedPeriods,
   type PeriodAnswer,
   type PeriodQuery,
+  previewKeptEvents,
   readPeriodAmounts,
   readStoredPeriods,
 } from "../../features/billing/queries.ts";
@@ -131,6 +132,7 @@ const QUERIES: { readonly [Kind in StateQuery["kind"]]: Row<Kind> } = {
   closedPeriods: { needsTime: true, run: listClosedPeriods },
   storedPeriods: { needsTime: true, run: readStoredPeriods },
   outdatedPeriods: { needsTime: false, run: listOutdatedPeriods },
+  keptEvents: { needsTime: true, run: previewKeptEvents },
   expiringPeriods: { needsTime: false, run: listExpiringPeriods },
   periodLimits: { needsTime: true, run: readPeriodAmounts },
   plans: { needsTime: true, run: readPlans },

@@ -95,7 +95,8 @@ function preview(
       const row = workingSet.totals().smallValues ? workingSet.readKey(key) : undefined;
       return (row?.expiresAt ?? time + 1) > time ? row?.small : undefined;
     },
-    id: (key, id) => (view.counter(key) === undefined ? FREE : storedId(workingSet, key, id)),
+    id: (key, id) => (view.counter(key) === undefined ? FREE : storedId(workingSet, key, id, time)),
+    hasDroppedEvents: (key) => view.counter(key) !== undefined && workingSet.droppedEvents(key, time) > 0,
     refuseWrite: (counter, write) => refuseDirectWrite(workingSet, view, counter, write),
     isPeriod: (key) => namesPeriod(workingSet, view.behavior, key),
     isStray: (key) => isStray(workingSet, view, key),
@@ -119,8 +120,8 @@ function preview(
 
 const FREE: KnownId = { isPresent: false, hold: undefined };
 
-function storedId(workingSet: WorkingSet, key: string, id: string): KnownId {
-  const found = workingSet.findId(key, id);
+function storedId(workingSet: WorkingSet, key: string, id: string, time: number): KnownId {
+  const found = workingSet.findId(key, id, time);
   return found === undefined ? FREE : { isPresent: true, ...found };
 }
 

@@ -1,15 +1,17 @@
 /**
- * Gives listed periods the expiry that follows from their policy's current `expires`.
+ * Gives listed periods the expiry that follows from their policy's current `expires`, and with `dropsEvents` its `keepEvents`.
  *
- *     [44, policy, [period ...]]   see named-periods.ts
- *     result  [updated, removed]
+ *     [44, policy, [period ...], dropsEvents?]   see named-periods.ts
+ *     result  [updated, removed, dropped?]
  */
 
+import { MEASURES_VERSION } from "../../../base/index.ts";
 import * as wire from "../../storage/encoding/wire.ts";
+import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import { decodePolicyName } from "../../storage/rules/codec.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import { NO_POLICY } from "../../storage/rules/rules.ts";
-import type { Policy } from "../../storage/rules/types.ts";
+import type { Policy, PolicySubject } from "../../storage/rules/types.ts";
 import {
   type Access,
   type Definition,
@@ -19,7 +21,9 @@ import {
 } from "../../storage/transaction/definition.ts";
 import { refused, type Transaction } from "../../storage/transaction/transaction.ts";
 import type { Outcome } from "../../types.ts";
+import { findEventsChange, setEventsTimer } from "../books/dropped-events.ts";
 import { EntryState } from "../books/entry-state.ts";
+import { periodKey } from "../books/subject-periods.ts";
 import { recordChange } from "../changes/records.ts";
 import { changeExpiry } from "./expiry-changes.ts";
 import {
@@ -36,10 +40,31 @@ export const EXPIRY_PERIODS_MAX = 200;
 
 export interface ApplyExpiry extends PeriodList {
   readonly kind: "applyExpiry";
+  /** The operations that follow a raise of `expires` lack this, because nobody has asked them to delete anything. */
+  readonly dropsEvents?: true;
 }
 
-/** The numbers of counters that have got another expiry, and of those that were removed because it has passed. */
-export type ExpiryChanges = Record<"updated" | "removed", number>;
+/** Each period counts once. */
+export interface ExpiryChanges {
+  /** The periods whose counter or events have got another expiry. */
+  updated: number;
+  /** The periods that were removed, because their new expiry has passed. */
+  removed: number;
+  /** The periods that drop their events at once. Absent if there are none. */
+  dropped?: number | undefined;
+}
+
+export type ExpiryChange = keyof ExpiryChanges;
+
+/** Counts the change of a period's counter or that of its events, whichever deletes more. */
+export function countExpiryChange(
+  changes: ExpiryChanges,
+  ofCounter: ExpiryChange | undefined,
+  ofEvents: ExpiryChange | undefined,
+): void {
+  const change = ofCounter === "removed" ? ofCounter : (ofEvents ?? ofCounter);
+  if (change !== undefined) changes[change] = (changes[change] ?? 0) + 1;
+}
 
 const TAG = 44;
 
@@ -50,18 +75,20 @@ export function applyExpiryNeeds(policy: string): Access<never>[] {
 
 export const APPLY_EXPIRY: Definition<ApplyExpiry> = {
   tags: [TAG],
+  version: ({ dropsEvents }) => (dropsEvents ? MEASURES_VERSION : 0),
   bytes: periodListBytes,
   textProblem: periodListProblem,
   ...tupleCodec<ApplyExpiry>(
-    ({ policy, periods }) => [TAG, policy, periods.map(encodeNamedPeriod)],
-    ([, policy, periods]) => ({
+    ({ policy, periods, dropsEvents }) => [TAG, policy, periods.map(encodeNamedPeriod), dropsEvents],
+    ([, policy, periods, dropsEvents]) => ({
       kind: "applyExpiry",
       policy: decodePolicyName(policy),
       periods: decodeNamedPeriods(periods, EXPIRY_PERIODS_MAX),
+      ...(dropsEvents === true && { dropsEvents }),
     }),
   ),
-  fingerprint: ({ policy, periods }) => [
-    "apply expiry",
+  fingerprint: ({ policy, periods, dropsEvents }) => [
+    dropsEvents ? "apply expiry and keepEvents" : "apply expiry",
     policy,
     ...periods.flatMap(({ subject, name }) => [subject, name]),
   ],
@@ -71,11 +98,15 @@ export const APPLY_EXPIRY: Definition<ApplyExpiry> = {
 };
 
 export function decodeExpiryChanges(encoded: Uint8Array): ExpiryChanges {
-  const [updated, removed] = wire.unpackArray(encoded);
-  return { updated: wire.decodeCount(updated), removed: wire.decodeCount(removed) };
+  const [updated, removed, dropped] = wire.unpackArray(encoded);
+  return {
+    updated: wire.decodeCount(updated),
+    removed: wire.decodeCount(removed),
+    ...(wire.isSet(dropped) && { dropped: wire.decodeCount(dropped) }),
+  };
 }
 
-function applyExpiry(transaction: Transaction, { policy: name, periods }: ApplyExpiry): Outcome {
+function applyExpiry(transaction: Transaction, { policy: name, periods, dropsEvents }: ApplyExpiry): Outcome {
   const rules = transaction.workingSet.rows(RULES);
   if (rules.policy(name)?.settings.unit === undefined) return refused(NO_POLICY);
   const changes: ExpiryChanges = { updated: 0, removed: 0 };
@@ -83,10 +114,24 @@ function applyExpiry(transaction: Transaction, { policy: name, periods }: ApplyE
     // The previous period may have changed the policy's past.
     const owner = { policy: rules.policy(name) as Policy, subject: named.subject };
     const period = findNamedPeriod(new EntryState(transaction), owner, named);
-    const change = period && changeExpiry(transaction, owner, period);
-    if (change !== undefined) changes[change]++;
+    if (period === undefined) continue;
+    const ofCounter = changeExpiry(transaction, owner, period);
+    countExpiryChange(changes, ofCounter, dropsEvents && applyKeepEvents(transaction, owner, period));
   }
-  if (changes.updated + changes.removed > 0)
+  const { updated, removed, dropped } = changes;
+  if (updated + removed + (dropped ?? 0) > 0)
     recordChange(transaction, { kind: "appliedExpiry", policies: [name], after: changes });
-  return encodedOutcome([changes.updated, changes.removed]);
+  return encodedOutcome(dropped === undefined ? [updated, removed] : [updated, removed, dropped]);
+}
+
+function applyKeepEvents(
+  transaction: Transaction,
+  owner: PolicySubject,
+  period: StoredPeriod,
+): ExpiryChange | undefined {
+  const { workingSet, writeSet, totals } = transaction;
+  if (!writeSet.at(periodKey(owner, period.name)).exists) return undefined;
+  const change = findEventsChange(workingSet, owner, period, totals.time);
+  if (change !== undefined) setEventsTimer(transaction, owner, period);
+  return change;
 }

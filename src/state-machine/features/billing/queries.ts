@@ -12,10 +12,12 @@ import { RULES } from "../../storage/rules/rule-rows.ts";
 import type { Policy } from "../../storage/rules/types.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { AsEntry, Measure } from "../../types.ts";
+import { findEventsChange } from "../books/dropped-events.ts";
 import { liveState } from "../books/limit-states.ts";
 import { type BalanceView, readBalance } from "../books/read-balance.ts";
 import { findAboveLimit } from "./above-limit.ts";
 import { type ExpiryResult, type ExpirySearch, findExpiredPeriod } from "./expired-periods.ts";
+import { findNamedPeriod, type NamedPeriod } from "./named-periods.ts";
 
 export type PeriodQuery =
   /** Examines `limit` rows after the ID `after`, and returns the periods whose expiry is not that of the policy's `expires`. */
@@ -25,6 +27,8 @@ export type PeriodQuery =
       readonly after: string;
       readonly limit: number;
     }
+  /** What `apply-expiry` would do to the events of these periods, which have counters. */
+  | { readonly kind: "keptEvents"; readonly policy: Policy; readonly periods: readonly NamedPeriod[] }
   | {
       readonly kind: "storedPeriods";
       readonly policy: Policy;
@@ -76,6 +80,7 @@ export type PeriodAnswer =
       /** The `after` of the next query. */
       readonly next: string | undefined;
     }
+  | { readonly kind: "keptEvents"; readonly changes: readonly ("updated" | "dropped" | undefined)[] }
   | { readonly kind: "storedPeriods"; readonly periods: readonly (ListedPeriod | undefined)[] }
   | ({
       readonly kind: "periodLimits";
@@ -132,6 +137,25 @@ export function listOutdatedPeriods(
       : { subject, name: period.name };
   });
   return { kind: query.kind, periods, next: page[query.limit - 1]?.id };
+}
+
+export function previewKeptEvents(
+  workingSet: WorkingSet,
+  query: Query<"keptEvents">,
+  time: number,
+): Answer<"keptEvents"> {
+  const policy = findLatest(workingSet, query.policy);
+  const view = {
+    clockResets: workingSet.totals().clockResets ?? 0,
+    periods: workingSet.rows(PERIODS),
+    counter: (key: string) => workingSet.read(key),
+  };
+  const changes = query.periods.map((named) => {
+    const owner = { policy, subject: named.subject };
+    const period = findNamedPeriod(view, owner, named);
+    return period && findEventsChange(workingSet, owner, period, time);
+  });
+  return { kind: query.kind, changes };
 }
 
 export function readView(

@@ -12,9 +12,11 @@ import { NEVER } from "../../storage/transaction/expiry.ts";
 import type { OpenCounter } from "../../storage/transaction/open-counters.ts";
 import { changedTo, nextRevision } from "../../storage/transaction/results.ts";
 import type { CommandRefusal, Transaction } from "../../storage/transaction/transaction.ts";
+import { eventsEnd } from "../../storage/working-set/event-timers.ts";
 import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
 import type { Changed, Slot, SmallValue } from "../../types.ts";
 import { recordEvent } from "../events/events.ts";
+import { setEventsTimer } from "./dropped-events.ts";
 import { liveState, putState } from "./limit-states.ts";
 import { putNotice } from "./notices.ts";
 import { putPeriod } from "./period-writes.ts";
@@ -78,6 +80,10 @@ export class EntryState implements LimitView, LimitWriter {
       held: this.#transaction.writeSet.held(counter),
       expiresAt: counter.expiry,
     };
+  }
+
+  hasDroppedEvents(key: string): boolean {
+    return this.#transaction.hasDroppedEvents(this.#open(key));
   }
 
   sumEvents(key: string): bigint {
@@ -149,11 +155,20 @@ export class EntryState implements LimitView, LimitWriter {
   }
 
   putPeriod(owner: PolicySubject, period: StoredPeriod): void {
+    if (this.#needsEventsTimer(owner, period)) setEventsTimer(this.#transaction, owner, period);
     putPeriod(this.#transaction, owner, period);
   }
 
   putReferral(owner: PolicySubject, referral: Referral): void {
     this.periods.putReferral(this.#transaction.totals, owner, referral);
+  }
+
+  /** A period gets its timer with its first counter. Only `apply-expiry` drops the events of an adopted counter that is overdue. */
+  #needsEventsTimer(owner: PolicySubject, period: StoredPeriod): boolean {
+    const { keepEventsMs } = owner.policy.settings;
+    if (keepEventsMs === undefined || !period.hadCounter || period.isEstimated) return false;
+    const hadCounter = this.periods.exactPeriod(owner, period.name)?.hadCounter === true;
+    return !hadCounter && eventsEnd(period, keepEventsMs) > this.time;
   }
 
   #open(key: string): OpenCounter {

@@ -25,10 +25,14 @@ export function estimateEventsRead(
   owners: readonly PolicySubject[],
   times: readonly number[],
 ): number {
+  const { time } = workingSet.totals();
   let events = 0;
   for (const owner of owners)
-    for (const { name } of workingSet.rows(PERIODS).nearAny(owner, times))
-      events += workingSet.eventLog.chain(periodKey(owner, name))?.length ?? 0;
+    for (const { name } of workingSet.rows(PERIODS).nearAny(owner, times)) {
+      const key = periodKey(owner, name);
+      const { count = 0, length = 0 } = workingSet.eventLog.chain(key) ?? {};
+      events += Math.min(length, count - workingSet.droppedEvents(key, time));
+    }
   return Math.min(events, EVENTS_READ_MAX) * (owners.some(({ policy }) => policy.hasGrants) ? 2 : 1);
 }
 

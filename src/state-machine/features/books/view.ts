@@ -37,6 +37,7 @@ export interface LimitView extends HistoryView {
   /** See `CounterTransaction`. */
   refuseWrite(counter: WrittenCounter, write: DirectWrite): CommandRefusal | undefined;
   isPeriod(key: string): boolean;
+  hasDroppedEvents(key: string): boolean;
   isStray(key: PeriodKey): boolean;
   /** @param time - hides the row if it is due by this time instead. */
   state(key: string, time?: number): LimitState | undefined;

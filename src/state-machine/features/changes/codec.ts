@@ -37,7 +37,11 @@ interface Values {
   void: Grant;
   reset: { readonly used: bigint; readonly blockedUntil?: number | undefined };
   erasure: { readonly isForced?: true | undefined };
-  appliedExpiry: { readonly updated: number; readonly removed: number };
+  appliedExpiry: {
+    readonly updated: number;
+    readonly removed: number;
+    readonly dropped?: number | undefined;
+  };
   token: string;
   access: string;
   webhook: string;
@@ -60,7 +64,7 @@ const FIELDS: { readonly [Kind in ChangeKind]: Field<ChangedValue<Kind>> } = {
   void: GRANT_ROW,
   reset: tuple<Values["reset"]>({ used: AMOUNT, blockedUntil: optional(COUNT) }),
   erasure: tuple<Values["erasure"]>({ isForced: FLAG }),
-  appliedExpiry: tuple<Values["appliedExpiry"]>({ updated: COUNT, removed: COUNT }),
+  appliedExpiry: tuple<Values["appliedExpiry"]>({ updated: COUNT, removed: COUNT, dropped: optional(COUNT) }),
   token: TEXT,
   access: TEXT,
   webhook: TEXT,

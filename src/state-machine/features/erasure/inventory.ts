@@ -5,6 +5,7 @@ import { withNetwork } from "../../storage/rules/ip-subjects.ts";
 import { lineageSet } from "../../storage/rules/past.ts";
 import type { SubjectKeys, SubjectRange } from "../../storage/rules/subject-search.ts";
 import type { Policy } from "../../storage/rules/types.ts";
+import { EVENTS_TIMER } from "../../storage/working-set/event-timers.ts";
 import { decodeNotice } from "../books/notices.ts";
 import { PERIOD_TIMER } from "../books/period-writes.ts";
 import { stateKey } from "../limiter/meters.ts";
@@ -90,7 +91,12 @@ function listItems(
   const timers = inLineages("limit_states", `${PERIOD_TIMER}${policy}:`);
   return {
     counters: keys.list({ table: "counters" }, `${base}:`),
-    states: keys.listAll("limit_states", [stateKey(base, ""), `${base}:`, ...timers]),
+    states: keys.listAll("limit_states", [
+      stateKey(base, ""),
+      `${base}:`,
+      `${EVENTS_TIMER}${base}:`,
+      ...timers,
+    ]),
     sets: keys.listAll("periods", inLineages("periods", `${policy}:`)),
   };
 }

@@ -18,6 +18,7 @@ import {
   sumBytes,
   tupleCodec,
 } from "../../storage/transaction/definition.ts";
+import { EVENTS_TIMER } from "../../storage/working-set/event-timers.ts";
 import { utf8Bytes } from "../../validate.ts";
 import { PERIOD_TIMER } from "../books/period-writes.ts";
 import { stateKey } from "../limiter/meters.ts";
@@ -87,7 +88,7 @@ function checkItems(operation: Erase): Erase {
   const isOwnState = (key: string): boolean =>
     key.startsWith(PERIOD_TIMER)
       ? isOwnSet(key.slice(1))
-      : isOwnKey(key) || key.startsWith(stateKey(base, ""));
+      : isOwnKey(key) || key.startsWith(stateKey(base, "")) || key.startsWith(`${EVENTS_TIMER}${base}:`);
   if (counters.every(isOwnKey) && states.every(isOwnState) && sets.every(isOwnSet)) return operation;
   throw new wire.MalformedBytes("an erasure lists an item of another subject");
 }

@@ -37,6 +37,8 @@ export interface Statement {
   readonly row: CounterRow | undefined;
   /** Covers the events of all pages. */
   readonly recorded: Sum;
+  /** The number of events at the start that `keepEvents` has dropped, if any. `recorded` includes them. */
+  readonly dropped?: number;
   readonly events: readonly ListedEvent[];
   readonly more: boolean;
   /** Set if the counter is a period of a live policy with a measure. */
@@ -44,37 +46,48 @@ export interface Statement {
   /** With `label`: the position of the last event that the page has examined. Otherwise that is the last of `events`. */
   readonly examinedTo?: number | undefined;
   /** The state of the query's `id`. An ID that `once` has recorded is not in `events`. */
-  readonly state?: "free" | "held" | "recorded";
+  readonly state?: "free" | "held" | "recorded" | "unknown";
 }
 
 /** Writes wait while a page is read. */
 const LABEL_SCAN_MAX = 2_000;
 
 export function readStatement(workingSet: WorkingSet, query: StatementQuery): Statement {
-  const page = readPage(workingSet, query);
+  const row = workingSet.read(query.key);
+  const dropped = row === undefined ? 0 : workingSet.droppedEvents(query.key, workingSet.totals().time);
+  const page = readPage(workingSet, query, row, dropped);
   const measure = findMeasure(workingSet, query.key);
-  return measure === undefined ? page : { ...page, measure };
+  return {
+    ...page,
+    ...(measure !== undefined && { measure }),
+    ...(dropped > 0 && { dropped }),
+    ...(dropped > 0 && page.state === "free" && { state: "unknown" }),
+  };
 }
 
-function readPage(workingSet: WorkingSet, query: StatementQuery): Statement {
+function readPage(
+  workingSet: WorkingSet,
+  query: StatementQuery,
+  row: CounterRow | undefined,
+  dropped: number,
+): Statement {
   const { kind, key, id, label, isNewestFirst, limit } = query;
-  const row = workingSet.read(key);
   const { count, amount } = row === undefined ? NO_AMOUNTS : workingSet.eventLog.sum(key);
   const recorded = { count, amount };
   if (id !== undefined) {
-    const found = row && workingSet.findId(key, id);
+    const found = row && workingSet.findId(key, id, workingSet.totals().time);
     const events = found?.event?.record === undefined ? [] : [toListed(id, found.event)];
     const state = found === undefined ? "free" : found.hold === undefined ? "recorded" : "held";
     return { kind, row, recorded, events, more: false, state };
   }
-  const first = isNewestFirst ? (query.after ?? count + 1) - 1 : (query.after ?? 0) + 1;
-  if (first < 1 || first > count) return { kind, row, recorded, events: [], more: false };
+  const first = isNewestFirst ? (query.after ?? count + 1) - 1 : Math.max(query.after ?? 0, dropped) + 1;
+  if (first <= dropped || first > count) return { kind, row, recorded, events: [], more: false };
   const span = label === undefined || limit === 0 ? limit : LABEL_SCAN_MAX;
   const high = isNewestFirst ? first : Math.min(count, first + span - 1);
-  const low = isNewestFirst ? Math.max(1, first - span + 1) : first;
+  const low = isNewestFirst ? Math.max(dropped + 1, first - span + 1) : first;
   const examined = readDownwards(workingSet, key, high, low);
   if (!isNewestFirst) examined.reverse();
-  const more = isNewestFirst ? low > 1 : high < count;
+  const more = isNewestFirst ? low > dropped + 1 : high < count;
   if (label === undefined) return { kind, row, recorded, events: examined, more };
   const events = examined.filter((event) => event.label === label);
   const isCut = events.length > limit;

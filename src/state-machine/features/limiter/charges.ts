@@ -11,6 +11,7 @@ import type { RuleRows } from "../../storage/rules/rule-rows.ts";
 import { calendarSerial, NO_POLICY, POLICY_CHANGED } from "../../storage/rules/rules.ts";
 import type { PolicySettings, PolicySubject, Rule } from "../../storage/rules/types.ts";
 import { DECREMENTED_PERIOD } from "../../storage/transaction/direct-writes.ts";
+import { eventsDropped } from "../../storage/transaction/results.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
 import { SubjectPeriods } from "../books/subject-periods.ts";
 import type { LimitView } from "../books/view.ts";
@@ -261,6 +262,7 @@ function guardPolicyPeriod(
   const counter = view.counter(key);
   const closed = view.refuseWrite({ key, exists: counter !== undefined }, "count");
   if (closed !== undefined) return { lateness: closed };
+  if (chosen.event?.state === "free" && view.hasDroppedEvents(key)) return { lateness: eventsDropped(key) };
   if (!view.isPeriod(key)) return chosen;
   const { value = 0n, held = 0n } = counter ?? {};
   return {

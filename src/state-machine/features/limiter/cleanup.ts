@@ -4,9 +4,11 @@ import { PERIODS } from "../../storage/period-rows/period-rows.ts";
 import { LONGEST_PERIOD_MS } from "../../storage/periods/periods.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
+import { EVENTS_TIMER } from "../../storage/working-set/event-timers.ts";
 import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
 import { LIMIT_STATES, OFFSET_SUFFIX } from "../../storage/working-set/limit-state-rows.ts";
 import { sweepExpiries } from "../billing/expiry-changes.ts";
+import { runEventsTimer } from "../books/dropped-events.ts";
 import { EXPIRY_SWEEP, PERIOD_CLEANUP, putState, RULE_CLEANUP, removeState } from "../books/limit-states.ts";
 import { expirePeriod, PERIOD_TIMER } from "../books/period-writes.ts";
 import { PLAN_TIMER, storeScheduledChange } from "../plans/assignments.ts";
@@ -32,6 +34,7 @@ export function expireState(transaction: Transaction, row: LimitState, limit: nu
   removeState(transaction, row);
   if (kind === EXPIRY_SWEEP) return sweepExpiries(transaction, row.key.slice(1), limit);
   if (kind === PERIOD_TIMER) expirePeriod(transaction, row);
+  if (kind === EVENTS_TIMER) runEventsTimer(transaction, row);
   if (row.key.endsWith(OFFSET_SUFFIX) && transaction.behavior.keepsPeriodOffsets)
     keepOffset(transaction, row);
   if (kind === PLAN_TIMER) storeScheduledChange(transaction, row.key.slice(1));

@@ -7,7 +7,7 @@ import type { PeriodProposal, StoredPeriod } from "../../storage/period-rows/typ
 import { closingTime, periodClosed } from "../../storage/rules/closing.ts";
 import { periodExpiry } from "../../storage/rules/past.ts";
 import type { PolicySubject } from "../../storage/rules/types.ts";
-import { eventTooLate } from "../../storage/transaction/results.ts";
+import { eventsDropped, eventTooLate, isExpiredPeriod } from "../../storage/transaction/results.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
 import { type Located, periodKey, SubjectPeriods } from "../books/subject-periods.ts";
 import type { LimitView, LimitWriter } from "../books/view.ts";
@@ -87,10 +87,11 @@ export class PeriodCharge {
       const isTraceable = own.covering.includes(found.target.period) || !this.#isExpired(own);
       return isTraceable ? found : { ...found, lateness: eventTooLate(own.period) };
     }
-    if (referrals.length > 0) return { ...found, lateness: eventTooLate(own.period) };
+    if (referrals.length > 0)
+      return { ...found, lateness: this.#findDropped(referrals) ?? eventTooLate(own.period) };
     const { running } = this.#limit;
     const lateness = this.#findLateness(own);
-    if (running === undefined || lateness === undefined || this.#isExpired(own))
+    if (running === undefined || lateness === undefined || isExpiredPeriod(lateness))
       return { target: found.target, event: found.event, lateness };
     const current = this.#periods.locate(this.#view.time, running, true);
     return current && this.#search(current, id, []);
@@ -134,7 +135,29 @@ export class PeriodCharge {
   /** If a period is both closed and expired, reports the expiry: its IDs are gone, so the event may be a duplicate. */
   #findLateness(own: Located): CommandRefusal | undefined {
     if (this.#isExpired(own)) return eventTooLate(own.period);
-    return this.#periods.isClosed(own.period) ? periodClosed(own.period) : undefined;
+    const isClosed = this.#periods.isClosed(own.period);
+    if (!isClosed && !this.#mayPrecedeClockReset()) return undefined;
+    const searched = this.#limit.event === undefined ? [] : [...own.covering, ...own.neighbours];
+    const dropped = this.#findDropped(searched.map(({ name }) => name));
+    return dropped ?? (isClosed ? periodClosed(own.period) : undefined);
+  }
+
+  /** An unknown ID may be a duplicate if one of the periods with these names has dropped its events. */
+  #findDropped(names: readonly string[]): CommandRefusal | undefined {
+    const keys = names.map((name) => periodKey(this.#owner, name));
+    const key = keys.find((one) => this.#view.hasDroppedEvents(one));
+    return key === undefined ? undefined : eventsDropped(key);
+  }
+
+  /**
+   * A clock that was ahead can have dropped the events of a period that its reset opens again. An event from after the reset is new,
+   * but a distinct ID may have been counted at any time.
+   */
+  #mayPrecedeClockReset(): boolean {
+    if (this.#view.clockResets === 0) return false;
+    const { past, settings } = this.#owner.policy;
+    const { at = Infinity } = this.#limit;
+    return settings.measure === "distinct" || at < (past?.resets.at(-1)?.time ?? Infinity);
   }
 
   #isExpired({ period, isExpired }: Located): boolean {

@@ -3,7 +3,7 @@
 import type { Behavior } from "../../behavior.ts";
 import { PERIODS } from "../../storage/period-rows/period-rows.ts";
 import { DELETION_SERIES, POLICY_SERIES } from "../../storage/period-rows/row-ids.ts";
-import { withClosing } from "../../storage/rules/closing.ts";
+import { keepEventsProblem, withClosing } from "../../storage/rules/closing.ts";
 import { isSubjectOutdated } from "../../storage/rules/ip-subjects.ts";
 import { lineageSet, withPast } from "../../storage/rules/past.ts";
 import { findOverrideAt } from "../../storage/rules/plan-calendars.ts";
@@ -111,7 +111,7 @@ function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Deci
   };
   if (settings === undefined)
     return { ...result, store: (transaction) => before && deletePolicy(transaction, stamp, before) };
-  const problem = policyProblem(settings);
+  const problem = policyProblem(settings) ?? keepEventsProblem(settings);
   if (problem !== undefined)
     return { code: "POLICY_CONFLICT", detail: `The change does not fit its policy: ${problem}.` };
   const deleted =

@@ -13,8 +13,9 @@ type Values = [count: number, amount: string];
 /** The sums of one kind form a set, in which the IDs are the keys of the counters. */
 export type SumKind = "holds" | "events";
 /**
- * A row of `chains` says that the counter has a chain in the event log, so that the loss of the chain is noticed. A row of `sets`
- * has the time of a set that has overridden expired holds, and the number of clock resets before that set.
+ * A row of `chains` says that the counter has a chain in the event log, so that the loss of the chain is noticed. Its amount is
+ * the number of dropped events. A row of `sets` has the time of a set that has overridden expired holds, and the number of
+ * clock resets before that set.
  */
 type StoredKind = SumKind | "chains" | "sets";
 

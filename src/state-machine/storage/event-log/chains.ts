@@ -15,7 +15,7 @@ export interface Chain {
   /** The serial of the first event. It tells the chain from that of a deleted counter with the same key. */
   readonly first: number;
   length: number;
-  /** These two include the counter's events from before cluster version 6, which come first in its statement. */
+  /** These two include the counter's dropped events and those from before cluster version 6, which come first in its statement. */
   count: number;
   amount: Amount;
   /** The day of the last event, and the amount that the day's subtotal lacks (see subtotals.ts). */

@@ -1,4 +1,4 @@
-/** The chains of deleted counters whose events are not all removed yet. */
+/** The chains of deleted counters, and the dropped events of periods, whose rows are not all removed yet. */
 
 import { hash52 } from "../../../base/index.ts";
 import { type MapChanges, writeMapChanges } from "../tables/map-rows.ts";
@@ -9,6 +9,11 @@ import { TimedRows } from "../tables/timed-rows.ts";
 export interface DeadChain {
   readonly first: number;
   readonly last: number;
+}
+
+/** The `last` of a chain that has only its subtotals left. Like a serial, it is unique, which the order of the rows needs. */
+export function withoutEvents(first: number): number {
+  return -1 - first;
 }
 
 export const DEAD_CHAINS: Table<DeadChain, MapChanges, DeadChainRows> = {

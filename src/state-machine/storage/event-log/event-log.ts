@@ -3,14 +3,14 @@
  * find events by their position in a statement, and the index finds them by ID.
  */
 
-import { assert, defined, digestAdd, digestRemove } from "../../../base/index.ts";
+import { assert, digestAdd, digestRemove } from "../../../base/index.ts";
 import type { Behavior } from "../../behavior.ts";
 import { NO_AMOUNTS, type OpenTotals, type Sum, type Totals } from "../../types.ts";
 import { SUMS, type SumRows } from "../counter-rows/sum-rows.ts";
 import type { MapRows } from "../tables/map-rows.ts";
 import type { OpenRows, StoredRows, WorkingSetOptions } from "../tables/table.ts";
 import { addAmount, CHAINS, type Chain, countLevels, searchChain, startChain } from "./chains.ts";
-import { DEAD_CHAINS, type DeadChain, type DeadChainRows } from "./dead-chains.ts";
+import { DEAD_CHAINS, type DeadChain, type DeadChainRows, withoutEvents } from "./dead-chains.ts";
 import { IdIndex } from "./id-index.ts";
 import { decodeEvent, EVENT_LOG, type LoggedEvent, type LogRows } from "./log-rows.ts";
 import { type Grouping, SUBTOTALS, type SubtotalRows, type Subtotals } from "./subtotals.ts";
@@ -54,6 +54,13 @@ export class EventLog {
     return chain ? { count: chain.count, amount: BigInt(chain.amount) } : this.#sums.sum("events", key);
   }
 
+  /** The number of events at the start of the statement that {@link drop} has removed. */
+  dropped(key: string): number {
+    const chain = this.chain(key);
+    if (chain === undefined || chain.count === chain.length) return 0;
+    return Number(this.#sums.sum("chains", key).amount);
+  }
+
   subtotals(key: string, grouping: Grouping): Subtotals {
     const chain = this.chain(key);
     return chain === undefined ? new Map() : this.#subtotals.list(chain, grouping);
@@ -61,11 +68,13 @@ export class EventLog {
 
   find(key: string, id: string): RecordedEvent | undefined {
     const chain = this.chain(key);
-    if (chain === undefined) return undefined;
+    if (chain === undefined || chain.length === 0) return undefined;
     return this.#index.find(chain, id, (serial) => {
       const row = this.#log.get(serial);
       const event = row && decodeEvent(row);
-      if (event?.chain === chain.first && event.id === id) return event;
+      // After a clock reset, a chain can have new events while its dropped events wait for their removal.
+      if (event?.chain === chain.first && event.id === id)
+        return event.record.position > chain.count - chain.length ? event : undefined;
       // A missing row should belong to a deleted counter. If it belongs to this chain, the search reports the damage.
       if (row === undefined) this.#search(chain, (other) => other >= serial);
       return undefined;
@@ -128,14 +137,28 @@ export class EventLog {
     this.#chains.put(key, undefined);
     this.#sums.put(totals, "chains", key, NO_AMOUNTS);
     countChain(totals, chain, -1);
-    this.#addDead(totals, {
-      first: chain.first,
-      last: defined(chain.links[0], "events: a chain has an event"),
-    });
+    const { first, links } = chain;
+    this.#addDead(totals, { first, last: links[0] ?? withoutEvents(first) });
+  }
+
+  /** Like {@link clear}, but the counter keeps the number, the sum and the subtotals of its events. */
+  drop(totals: OpenTotals, key: string): void {
+    const chain = this.chain(key);
+    const newest = chain?.links[0];
+    if (chain === undefined || newest === undefined) return;
+    countChain(totals, chain, -1);
+    chain.length = 0;
+    chain.links.length = 0;
+    this.#chains.put(key, chain);
+    countChain(totals, chain, 1);
+    this.#sums.put(totals, "chains", key, { count: 1, amount: BigInt(chain.count) });
+    // The dead chain is named after a serial that begins no chain, so that it takes no subtotals along.
+    const last = this.#removeEvent(totals, newest);
+    if (last !== undefined) this.#addDead(totals, { first: newest, last });
   }
 
   /**
-   * Removes at most `rowsMax` events of deleted counters, newest first. Counters that expire together then free whole pages,
+   * Removes at most `rowsMax` events that are deleted or dropped, newest first. Counters that expire together then free whole pages,
    * whereas one counter after the other would rewrite a page for each event.
    * @returns the number of rows removed.
    */
@@ -143,11 +166,8 @@ export class EventLog {
     let left = rowsMax;
     for (; left > 0 && totals.deadChains; left--) {
       const dead = this.#dead.first() ?? this.#stored.damaged(DEAD_CHAINS);
-      const row = this.#log.existing(dead.last);
-      const [last] = decodeEvent(row).links;
-      this.#log.delete(row.serial);
-      this.#index.remove(totals, row.serial);
-      totals.digest = digestRemove(digestRemove(totals.digest, EVENT_LOG.hash(row)), DEAD_CHAINS.hash(dead));
+      const last = dead.last === withoutEvents(dead.first) ? undefined : this.#removeEvent(totals, dead.last);
+      totals.digest = digestRemove(totals.digest, DEAD_CHAINS.hash(dead));
       totals.deadChains--;
       if (last === undefined) {
         this.#dead.delete(dead);
@@ -155,6 +175,16 @@ export class EventLog {
       } else this.#addDead(totals, { first: dead.first, last });
     }
     return rowsMax - left;
+  }
+
+  /** Returns the serial of the chain's previous event. */
+  #removeEvent(totals: OpenTotals, serial: number): number | undefined {
+    const row = this.#log.existing(serial);
+    const [previous] = decodeEvent(row).links;
+    this.#log.delete(serial);
+    this.#index.remove(totals, serial);
+    totals.digest = digestRemove(totals.digest, EVENT_LOG.hash(row));
+    return previous;
   }
 
   #addDead(totals: OpenTotals, dead: DeadChain): void {

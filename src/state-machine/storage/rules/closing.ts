@@ -1,5 +1,6 @@
 /** When the periods of a policy close. A closing time that has passed never changes, whatever happens to `lateEvents`. */
 
+import { formatExactDuration } from "../../../base/index.ts";
 import type { Period, RefusalCode } from "../../types.ts";
 import { LONGEST_PERIOD_MS } from "../periods/periods.ts";
 import type { Closing, PolicySettings } from "./types.ts";
@@ -26,15 +27,16 @@ export function periodClosed({ name }: Period): { readonly code: RefusalCode; re
   return { code: "EVENT_TOO_LATE", detail: `The period ${name} is closed.` };
 }
 
-/** Appends a change of `lateEvents` or `expires`. Returns the same list if both stay as they are. */
+/** Appends a change of `lateEvents`, `expires` or `keepEvents`. Returns the same list if all stay as they are. */
 export function withClosing(
   closings: readonly Closing[],
-  { lateMs, keepMs }: PolicySettings,
+  { lateMs, keepMs, keepEventsMs }: PolicySettings,
   since: number,
 ): readonly Closing[] {
   const last = closings.at(-1);
-  if (last !== undefined && last.lateMs === lateMs && last.keepMs === keepMs) return closings;
-  return [...closings, { since, lateMs, keepMs }];
+  if (last && last.lateMs === lateMs && last.keepMs === keepMs && last.keepEventsMs === keepEventsMs)
+    return closings;
+  return [...closings, { since, lateMs, keepMs, ...(keepEventsMs !== undefined && { keepEventsMs }) }];
 }
 
 /** Why a policy cannot get these settings at `time`. The text is remembered for retries, so it must not change. */
@@ -55,4 +57,16 @@ export function closingProblem(
   return expiresFirst
     ? "Existing counters would expire before their period closes. Raise expires now, and lateEvents when they have expired."
     : undefined;
+}
+
+/**
+ * The search for an ID reaches back by a third of a period, so events must stay until every period within that reach has closed.
+ * This is no part of `policyProblem`, because the body of a PUT may omit the `lateEvents` that its policy keeps.
+ */
+export function keepEventsProblem({ unit, lateMs, keepEventsMs }: PolicySettings): string | undefined {
+  if (keepEventsMs === undefined) return undefined;
+  if (unit === undefined || lateMs === undefined) return "keepEvents needs per and lateEvents";
+  const leastMs = lateMs + 1.5 * LONGEST_PERIOD_MS[unit];
+  if (keepEventsMs >= leastMs) return undefined;
+  return `keepEvents must be at least ${formatExactDuration(leastMs)}, because the next ${unit} needs the IDs until it closes`;
 }

@@ -148,7 +148,14 @@ export class RuleRows extends PackedRows {
 const CALENDARS = list(
   tuple<CalendarChange>({ since: COUNT, serial: COUNT, zone: optional(TEXT), anchor: optional(TEXT) }),
 );
-const CLOSINGS = list(tuple<Closing>({ since: COUNT, lateMs: optional(COUNT), keepMs: optional(COUNT) }));
+const CLOSINGS = list(
+  tuple<Closing>({
+    since: COUNT,
+    lateMs: optional(COUNT),
+    keepMs: optional(COUNT),
+    keepEventsMs: optional(COUNT),
+  }),
+);
 const STAMP = tuple<Stamp>({ since: COUNT, serial: COUNT });
 const MILESTONES = list(tuple<Milestone>({ serial: COUNT, time: COUNT }));
 const PAST = tuple<PolicyPast>({

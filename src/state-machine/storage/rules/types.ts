@@ -56,8 +56,8 @@ export interface PolicySettings extends Rule, Calendar {
   readonly keepEventsMs?: number | undefined;
 }
 
-/** The settings that decide how long a period stays open and its counter exists, from the cluster time `since` on. */
-export interface Closing extends Pick<PolicySettings, "lateMs" | "keepMs"> {
+/** The settings that decide how long a period stays open, and keeps its counter and its events, from the cluster time `since` on. */
+export interface Closing extends Pick<PolicySettings, "lateMs" | "keepMs" | "keepEventsMs"> {
   readonly since: number;
 }
 

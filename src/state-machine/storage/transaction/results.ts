@@ -73,7 +73,13 @@ export function eventTooLate({ name }: Period): CommandRefusal {
   return { code: "EVENT_TOO_LATE", detail: `The counter of the period ${name} has expired.` };
 }
 
-/** Whether a refusal comes from {@link eventTooLate}, whose text never changes. */
+export function eventsDropped(key: string): CommandRefusal {
+  const name = key.slice(key.lastIndexOf(":") + 1);
+  const detail = `The period ${name} has dropped its events, because its keepEvents has expired.`;
+  return { code: "EVENT_TOO_LATE", detail };
+}
+
+/** Whether a refusal comes from {@link eventTooLate} or {@link eventsDropped}, whose texts never change. */
 export function isExpiredPeriod({
   code,
   detail,

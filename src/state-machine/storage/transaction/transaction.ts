@@ -35,6 +35,8 @@ export interface CounterTransaction {
   refuseWrite(counter: WrittenCounter, write: DirectWrite): CommandRefusal | undefined;
   /** See `namesPeriod`. */
   isPeriod(key: string): boolean;
+  /** Whether `keepEvents` has dropped events of the counter, so that an unknown ID may be a duplicate. */
+  hasDroppedEvents(counter: OpenCounter): boolean;
   /** Follows an increment that has created the counter of a period, and gives it the policy's expiry. See also new-periods.ts. */
   beginPeriod(counter: OpenCounter): void;
 }
@@ -75,6 +77,8 @@ export function beginTransaction(
     author: undefined,
     refuseWrite: (counter, write) => refuseDirectWrite(workingSet, rulesTime, counter, write),
     isPeriod: (key) => namesPeriod(workingSet, behavior, key),
+    hasDroppedEvents: ({ key, exists, cleared }) =>
+      exists && !cleared && workingSet.droppedEvents(key, totals.time) > 0,
     beginPeriod(counter) {
       if (!behavior.ownsNamedPeriods) return;
       writeSet.setExpiry(counter, findNewExpiry(workingSet, rulesTime, counter.key));

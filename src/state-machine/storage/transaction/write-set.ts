@@ -113,7 +113,7 @@ export class WriteSet extends OpenCounters {
     const set = this.#setOf(counter);
     const hold = this.#dueHold;
     if (hold?.hold?.id !== name || hold.key !== set)
-      return this.#workingSet.findId(counter.key, name, set, counter.slot);
+      return this.#workingSet.findId(counter.key, name, this.#totals.time, set, counter.slot);
     return { hold, event: this.#workingSet.eventRows.event(set, name) };
   }
 

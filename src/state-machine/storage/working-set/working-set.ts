@@ -21,6 +21,8 @@ import { idSetName } from "../tables/id-sets.ts";
 import type { KeyedRows } from "../tables/keyed-rows.ts";
 import type { Flush, StoredRows, Table, TableRows, WorkingSetOptions } from "../tables/table.ts";
 import { CounterCursor, type CounterRange, isVisible } from "./counter-cursor.ts";
+import { EVENTS_TIMER, followTimer } from "./event-timers.ts";
+import { LIMIT_STATES } from "./limit-state-rows.ts";
 import { OUTCOMES, type OutcomeRows } from "./outcome-rows.ts";
 import { SESSIONS, type SessionRows } from "./session-rows.ts";
 import { SETTINGS, type SettingRows } from "./setting-rows.ts";
@@ -155,6 +157,7 @@ export class WorkingSet {
   findId(
     key: string,
     id: string,
+    time: number,
     set: string = idSetName(key, this.expiryRows.generation(key)),
     slot: number = this.counterRows.find(key),
   ): { readonly hold: ExpiryRow | undefined; readonly event: EventState | undefined } | undefined {
@@ -163,7 +166,22 @@ export class WorkingSet {
     if (this.#mayHaveIdRows(key, set, slot) && this.idRows.has(set, id))
       return { hold: this.expiryRows.hold(set, id), event: this.eventRows.event(set, id) };
     const event = this.eventLog.find(key, id);
-    return event && { hold: undefined, event };
+    return event === undefined || this.#isDropDue(key, time) ? undefined : { hold: undefined, event };
+  }
+
+  /** The number of events at the start of an existing counter's statement that `keepEvents` has dropped by `time`. */
+  droppedEvents(key: string, time: number): number {
+    const chain = this.eventLog.chain(key);
+    if (chain === undefined) return 0;
+    return this.#isDropDue(key, time) ? chain.count : this.eventLog.dropped(key);
+  }
+
+  #isDropDue(key: string, time: number): boolean {
+    if (!this.#totals.limitStates) return false;
+    const states = this.rows(LIMIT_STATES);
+    // Without a backlog, no timer is due, which saves a read from the disk.
+    const timer = (states.first()?.at ?? Infinity) <= time ? states.get(EVENTS_TIMER + key) : undefined;
+    return timer !== undefined && followTimer(this, timer, time) <= time;
   }
 
   /** A counter with logged events seldom has rows of IDs, so one read of its set saves a lookup for each later event. */

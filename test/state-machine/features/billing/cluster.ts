@@ -11,6 +11,7 @@ import {
 } from "../../../../src/node/service/limiter/usage-report.ts";
 import type { Steps } from "../../../../src/node/service/read-steps.ts";
 import { listPeriodCounters } from "../../../../src/state-machine/features/billing/period-counters.ts";
+import type { Statement, StatementQuery } from "../../../../src/state-machine/features/events/statement.ts";
 import * as counter from "../../../../src/state-machine/index.ts";
 import { CHANGE_SET } from "../../../../src/state-machine/storage/period-rows/row-ids.ts";
 import type { Query, QueryAnswer } from "../../../../src/store/index.ts";
@@ -77,6 +78,8 @@ export class StateMachineCluster {
   /** The front end that takes the requests. The other keeps its cached rules. */
   frontEnd: 0 | 1 = 0;
   limits: counter.Limits = counter.LIMITS;
+  /** Without a work limit, an entry removes a fixed number of rows of each kind. */
+  workLimit: number | undefined;
   /** The invoice job has read the periods that closed before this time. */
   closedTo = 0;
   #program: Program;
@@ -246,8 +249,8 @@ export class StateMachineCluster {
     const rules = this.#read({ kind: "rules", subjects: [{ policy: "p" }] });
     const policy = (rules.kind === "rules" && rules.rules[0]?.policy) || assert.fail();
     const request = { policy, time: this.time, isDryRun, from: undefined, isLate: () => false };
-    const { updated, removed } = this.#finish(applyExpiry(request));
-    return { updated, removed };
+    const { next: _, ...changes } = this.#finish(applyExpiry(request));
+    return changes;
   }
 
   runInvoiceJob(): Report {
@@ -266,6 +269,16 @@ export class StateMachineCluster {
     return this.#program.readStatement(this.#state, query).events.map(({ id }) => id);
   }
 
+  readStatement(key: string, page: Partial<StatementQuery> = {}): Statement {
+    return counter.readStatement(this.#state, {
+      kind: "statement",
+      key,
+      isNewestFirst: false,
+      limit: 100,
+      ...page,
+    });
+  }
+
   #finish<Result>(steps: Steps<Result>): Result {
     return new RunningSteps(steps, (query) => this.#read(query)).finish(({ operation }) =>
       this.apply(operation),
@@ -274,7 +287,14 @@ export class StateMachineCluster {
 
   #append(items: readonly counter.Item[], resetTo?: number): counter.ItemOutcome[] {
     const { format, encodePayload, decodePayload, applyPayload } = this.#program;
-    const entry = encodePayload({ format, elapsed: 0, time: this.time, resetTo, items });
+    const entry = encodePayload({
+      format,
+      elapsed: 0,
+      time: this.time,
+      resetTo,
+      workLimit: this.workLimit,
+      items,
+    });
     this.#log.push(entry);
     return applyPayload(this.#state, decodePayload(entry), this.limits);
   }

@@ -13,6 +13,7 @@ import type { IdState, OpenCounter } from "../../../storage/transaction/open-cou
 import {
   changedTo,
   EXPIRY_PASSED,
+  eventsDropped,
   eventTooLate,
   nextRevision,
   overflow,
@@ -133,7 +134,8 @@ function addEvent(
 
 /** The ID is free: the add records the event, or holds its amount. */
 function addNewEvent(transaction: CounterTransaction, call: EventCall): Changed | CommandRefusal {
-  const { add } = call;
+  const { add, target } = call;
+  if (transaction.hasDroppedEvents(target.counter)) return eventsDropped(target.counter.key);
   return countEvent(transaction, call, add.expiry?.holds === true ? add : { ...add, once: undefined });
 }
 
