@@ -1,4 +1,5 @@
-import { describe, expect, it, type TestContext } from "vitest";
+import { describe, expect, it, type TestContext, vi } from "vitest";
+import { NEW_IDS_IN_A_ROW } from "../../../src/node/service/limiter/known-ids.ts";
 import type { Fields } from "../kits/limit-kit.ts";
 import { UsageBench } from "../kits/usage-kit.ts";
 
@@ -158,6 +159,52 @@ describe("the measure distinct", () => {
   });
 });
 
+describe("a check of a known ID", () => {
+  const users = Array.from({ length: 3 * NEW_IDS_IN_A_ROW }, (_, at) => `user-${at}`);
+
+  async function startCounting(context: TestContext) {
+    const { api, visit } = await start(context, "distinct", { max: 1_000 });
+    const read = vi.spyOn(api.service, "read");
+    const write = vi.spyOn(api.service, "write");
+    const countRequests = async (ids: readonly string[]) => {
+      for (const spy of [read, write]) spy.mockClear();
+      for (const id of ids) expect(await visit(id)).toMatchObject({ allowed: true });
+      const reads = read.mock.calls.filter(([query]) => query.kind === "limit");
+      expect(reads.filter(([, consistency]) => consistency !== "linearizable")).toEqual([]);
+      return { reads: reads.length, writes: write.mock.calls.length };
+    };
+    return { api, countRequests };
+  }
+
+  it("needs only a linearizable read, even if the front end has never checked the ID", async (context) => {
+    const { api, countRequests } = await startCounting(context);
+    for (const id of users) await api.record(id, 1);
+    expect(await countRequests(users)).toEqual({ reads: users.length, writes: 0 });
+  });
+
+  it("needs only a read amid new IDs, which need only a write, even in the next period", async (context) => {
+    const { api, countRequests } = await startCounting(context);
+    expect(await countRequests(users)).toEqual({ reads: NEW_IDS_IN_A_ROW, writes: users.length });
+    expect(await countRequests([...users, "ada"])).toEqual({ reads: users.length, writes: 1 });
+    await api.passTo("2030-02-02T00:00:00Z");
+    await api.get(SUBJECT);
+    expect(await countRequests(users)).toEqual({ reads: 0, writes: users.length });
+  });
+
+  it("costs one write if a row of new IDs has made it unexpected", async (context) => {
+    const { api, countRequests } = await startCounting(context);
+    for (const id of ["ada", "bob"]) await api.record(id, 1);
+    await countRequests(users);
+    expect(await countRequests(["ada", "bob"])).toEqual({ reads: 1, writes: 1 });
+  });
+
+  it("gets the first response if it retries the check that has counted the ID", async (context) => {
+    const { api } = await start(context, "distinct");
+    const send = () => api.limit({ ...ACME, event: "ada" }, { "Idempotency-Key": "k" });
+    expect([await send(), await send()]).toMatchObject([{ duplicate: false }, { duplicate: false }]);
+  });
+});
+
 describe("the measure peak", () => {
   it("bills the highest reading, and lists each reading with its rise", async (context) => {
     const { api, rows } = await start(context, "peak", { max: 5 });
@@ -252,6 +299,29 @@ describe.for(MEASURES)("a policy with the measure %s", (measure) => {
     ];
     expect([codes, await api.counters()]).toEqual([Array(6).fill("POLICY_CONFLICT"), { [JANUARY]: 1 }]);
     expect(await api.increment(`${key}:logins`, {})).toMatchObject({ value: 1 });
+  });
+
+  it("counts nothing for a gateway, whose front end may have cached another policy", async (context) => {
+    const { api } = await start(context, undefined);
+    const gate = async () => {
+      const headers = { "Raftally-Token": "none", "X-Real-IP": "acme" };
+      const { status } = await api.send(
+        "GET",
+        "/v1/policies/tokens/gate?header=X-Real-IP",
+        undefined,
+        headers,
+      );
+      return { status, counters: await api.counters() };
+    };
+    const replace = async (fields: object) => {
+      await api.ok("DELETE", "/v1/policies/tokens");
+      await api.put("tokens", { max: 2, ...MONTHLY, ...fields });
+    };
+    await api.get(SUBJECT);
+    await replace({ measure });
+    expect([await gate(), await gate()]).toEqual(Array(2).fill({ status: 500, counters: {} }));
+    await replace({});
+    expect(await gate()).toMatchObject({ status: 200, counters: { [JANUARY]: 1 } });
   });
 
   it("moves no event out of a closed period, and still recognizes its duplicates", async (context) => {

@@ -15,6 +15,8 @@ import { READ_ERRORS } from "../../steps/read.ts";
 
 const HEADER_NAME = /^[A-Za-z0-9][\w-]{0,99}$/;
 
+const HAS_MEASURE = "This policy has a measure, but a gateway sends neither IDs nor readings.";
+
 const TOKEN: Parameter = {
   name: "Raftally-Token",
   in: "header",
@@ -40,7 +42,7 @@ export const gateRequest = route({
     "and `RateLimit-Policy`. The route accepts every method, ignores the body, and never redirects. Headers " +
     "such as `Authorization`, `Origin` and `Idempotency-Key` belong to the gateway's client, and have no effect.\n\n" +
     "Every error has a status of 500 or above, so that a gateway cannot mistake it for a refusal. A wrong token, " +
-    "URL or policy name is `GATEWAY_MISCONFIGURED`, and so is a concurrency limit. The node's `--rate-limit` and the token's rate limit " +
+    "URL or policy name is `GATEWAY_MISCONFIGURED`, and so is a concurrency limit or a policy with a `measure`. The node's `--rate-limit` and the token's rate limit " +
     "cause `OVERLOADED`.",
   help: "?header=X-Real-IP: 200 or 429, for nginx, Caddy and Traefik",
   param: POLICY,
@@ -92,9 +94,11 @@ export const gateRequest = route({
     let slotId: string | undefined;
     const response = await performLimit(
       call,
-      { operation: { kind: "limit", limits: [limit] } },
+      { operation: { kind: "limit", limits: [limit] }, countsOnlySums: true },
       node,
       (checked) => {
+        if (checked.verdicts[0]?.measure !== undefined)
+          return problemResponse("GATEWAY_MISCONFIGURED", { detail: HAS_MEASURE }, call.requestId());
         if (!checked.verdicts.some(isConcurrent))
           return respondToGateway(policy, checked, Number(refusal), call.requestId());
         slotId = checked.verdicts[0]?.slot?.id;
