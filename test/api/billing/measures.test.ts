@@ -164,6 +164,8 @@ describe("a check of a known ID", () => {
 
   async function startCounting(context: TestContext) {
     const { api, visit } = await start(context, "distinct", { max: 1_000 });
+    // The first check needs a second attempt, after it has learned the cluster time.
+    await api.get(SUBJECT);
     const read = vi.spyOn(api.service, "read");
     const write = vi.spyOn(api.service, "write");
     const countRequests = async (ids: readonly string[]) => {
