@@ -27,7 +27,8 @@ export interface SubjectPatch extends Pick<OverridePatch, "zone" | "anchor"> {
   /**
    * Ends the running periods at `anchor`. A plan with an anchor that has begun implies this, unless it is false. Without it, the
    * current plan with an anchor less than three days after the stored one is a repeated sign-up, and keeps that anchor,
-   * unless the patch removes a scheduled change or changes its plan. Set this for a new purchase of the same plan.
+   * unless the patch removes the `next` that came with the sign-up, or changes its plan. Set this for a new purchase of the
+   * same plan.
    */
   readonly newPeriod?: boolean;
   /** Another plan cancels a scheduled change. While a change is scheduled, the current plan needs `next` or `asOf`. */

@@ -120,6 +120,8 @@ class Journey {
   readonly #options: JourneyOptions;
   readonly #prng: Prng;
   readonly #network: Prng;
+  /** Draws the redeliveries of a trial and its payment. */
+  readonly #queue: Prng;
   readonly #stripe = new FakeStripe((webhook) => this.#post(webhook));
   readonly #customer: Customer;
   readonly #agenda: Agenda;
@@ -143,6 +145,7 @@ class Journey {
     this.#options = options;
     this.#prng = new Prng(options.seed);
     this.#network = new Prng(options.seed + 1_000_000);
+    this.#queue = new Prng(options.seed + 2_000_000);
     this.#isReleased = options.release !== undefined;
     this.node = new MemoryNode(options.release);
     this.#agenda = new Agenda(this.node);
@@ -517,10 +520,18 @@ class Journey {
     await use("tried", allowance("pro"));
     await this.#wait([5_000, HOUR_MS, 2 * DAY_MS]);
     const paidAt = Date.now() - 1_000;
-    await deliver(paidAt, null);
+    const isPrepaid = this.#queue.chance(0.5);
+    const pay = () =>
+      deliver(paidAt, isPrepaid ? { plan: "basic", from: format(Date.now() + 60 * DAY_MS) } : null);
+    await pay();
     await this.#wait([5_000, HOUR_MS]);
     await use("paid", 300);
-    await deliver(paidAt, null);
+    await pay();
+    for (let left = this.#queue.between(1, 3); left > 0; left--)
+      for (const redeliver of [startTrial, pay]) {
+        await this.#agenda.runUntil(Date.now() + this.#queue.pick([1, 5_000, 6 * HOUR_MS]));
+        await redeliver();
+      }
     if (isDated) await startTrial();
     await this.#wait([20 * DAY_MS]);
     const { plan, remaining } = await this.#readPage("tokens", subject);

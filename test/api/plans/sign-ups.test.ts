@@ -215,6 +215,20 @@ describe("a sign-up whose anchor is the time of its delivery", () => {
     expect(await remaining()).toBe(600);
   });
 
+  it.for([
+    ["alone", {}],
+    ["with the plan and an anchor", { plan: "pro", anchor: at("02-05T12:00") }],
+  ] as const)("takes back a cancellation that was sent %s, and keeps the period", async ([, fields]) => {
+    await deliver("02-05T10:00");
+    await check(400);
+    await api.passTo(at("02-05T12:00"));
+    await assign({ ...fields, next: { plan: null, from: END } });
+    await assign({ zone: "UTC" });
+    const resumed = await deliver("02-06T10:00", { next: null });
+    expect(resumed).toMatchObject({ ...KEPT, changed: true });
+    expect([resumed["next"], await remaining()]).toEqual([undefined, 600]);
+  });
+
   describe("after a trial of the same plan is used up", () => {
     const TRIAL = { next: { plan: null, from: at("02-19T10:00") } };
     const PAID_AT = at("02-06T10:00");
@@ -239,6 +253,61 @@ describe("a sign-up whose anchor is the time of its delivery", () => {
         { used: 1_000, overage: 0 },
         { used: 300, overage: 0 },
       ]);
+    });
+
+    it.for([
+      ["removes next", null],
+      ["changes the plan of next", { plan: "small", from: END }],
+    ] as const)("keeps the paid month if both arrive again, and the payment %s", async ([, next]) => {
+      await useUpTrial();
+      await deliver("02-06T10:00", { next });
+      await api.passTo(at("02-06T10:30"));
+      await api.record("paid", 1_200);
+      for (const day of ["02-07", "02-08"]) {
+        for (const time of ["11:00", "11:01"])
+          expect(await deliver(`${day}T${time}`, TRIAL)).toMatchObject({ anchor: PAID_AT, ...TRIAL });
+        const paid = await deliver(`${day}T12:00`, { next });
+        expect([paid["anchor"], paid["next"] ?? null]).toEqual([PAID_AT, next]);
+      }
+      expect(await remaining()).toBe(0);
+      expect(await api.usage(`&since=${at("01-01T00:00")}`)).toMatchObject([
+        { used: 1_000, overage: 0 },
+        { end: at("03-06T10:00"), used: 1_200, overage: 200 },
+      ]);
+    });
+
+    it.for([
+      ["arrived twice", [{}, { anchor: at("02-05T11:00") }]],
+      ["has the anchor of an earlier plan", [{ plan: "small", next: null }, {}]],
+      ["has moved an old anchor of its plan", [{ anchor: at("01-20T10:00"), next: null }, {}]],
+    ] as const)("starts the paid month if the trial %s", async ([, requests]) => {
+      await api.passTo(at("02-05T11:00"));
+      for (const fields of requests) await assign({ plan: "pro", anchor: START, ...TRIAL, ...fields });
+      await check(1_000);
+      expect(await deliver("02-06T10:00", { next: null })).toMatchObject({ anchor: PAID_AT });
+      expect(await remaining()).toBe(1_000);
+    });
+
+    it.for([
+      ["with the sign-up", TRIAL],
+      ["after the sign-up", { next: null }],
+    ] as const)(
+      "starts the paid month if its end was stored %s before cluster version 13",
+      async ([, fields]) => {
+        api.service.logVersion = 12;
+        await useUpTrial(fields);
+        await assign(TRIAL);
+        api.service.logVersion = NEWEST_VERSION;
+        expect(await deliver("02-06T10:00", { next: null })).toMatchObject({ anchor: PAID_AT });
+        expect(await remaining()).toBe(1_000);
+      },
+    );
+
+    it("stays a trial if a sign-up with an earlier asOf arrives", async () => {
+      await useUpTrial({ asOf: at("02-05T09:59") });
+      const outdated = await deliver("02-06T10:00", { next: null, asOf: at("02-05T09:00") });
+      expect(outdated).toMatchObject({ anchor: START, ...TRIAL, changed: false });
+      expect(await remaining()).toBe(0);
     });
 
     it("is refused if it has neither next nor asOf", async () => {

@@ -377,6 +377,8 @@ export class NaiveAssignments {
     const isZoneOnly = [asOf, patch.plan, patch.next, patch.anchor].every((field) => field === undefined);
     const sentAsOf =
       stamp.hasFewerGuesses && patch.plan !== undefined ? (request.sentAsOf ?? asOf) : undefined;
+    const isSignUp = after.plan !== before.plan || (!before.next && after.anchor !== before.anchor);
+    const keepsTrial = before.next && !before.hasLaterNext && before.next.plan === after.next?.plan;
     plans.subjects.set(
       subject,
       isEmpty
@@ -386,6 +388,7 @@ export class NaiveAssignments {
               ...after,
               asOf: isZoneOnly ? before.asOf : Math.min(since, sentAsOf ?? NEVER),
               serial: stamp.serial,
+              hasLaterNext: stamp.hasFewerGuesses && !isSignUp && !keepsTrial ? true : undefined,
             }
           : after,
     );
@@ -400,7 +403,7 @@ export class NaiveAssignments {
   findRepeat(request: Assign, { since: now, hasFewerGuesses = false }: Stamp): Request | undefined {
     const { plans, note } = this.#world;
     const { patch, asOf, newPeriod, impliedPeriod: time = -1 } = request;
-    const { plan, anchor = "", next } = plans.subjects.get(request.subject) ?? {};
+    const { plan, anchor = "", next, hasLaterNext } = plans.subjects.get(request.subject) ?? {};
     const isSoonAfter = (first: number, second: number): boolean =>
       second > first && second - first < 259_200_000;
     if (newPeriod !== undefined || !plan || patch.plan !== plan || !isSoonAfter(Date.parse(anchor), time))
@@ -410,8 +413,8 @@ export class NaiveAssignments {
     const isSuperseded = hasFewerGuesses && (asOf ?? now) < plans.lastAsOf(request.subject, now);
     const hasSameNextPlan = next && patch.next && next.plan === patch.next.plan;
     if (hasFewerGuesses && next && !hasSameNextPlan && !isSuperseded) {
-      note("trials converted soon");
-      return undefined;
+      note(hasLaterNext ? "later changes replaced by a repeat" : "trials converted soon");
+      if (!hasLaterNext) return undefined;
     }
     const delaysNext = Boolean(hasSameNextPlan && isSoonAfter(next.from, patch.next.from));
     const keepsNext = delaysNext && !hasFewerGuesses;

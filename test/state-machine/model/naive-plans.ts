@@ -116,6 +116,7 @@ export const WEBHOOK_CASES = [
 /** The rules of payload format 12 for assignments. */
 export const ASSIGNMENT_CASES = [
   "trials converted soon",
+  "later changes replaced by a repeat",
   "trials prolonged by a repeat",
   "repeats with an earlier asOf",
   "assignments that waited for a period's end",

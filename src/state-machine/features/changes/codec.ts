@@ -7,7 +7,7 @@
  */
 
 import { CHANGE_KINDS, type ChangeKind, defined } from "../../../base/index.ts";
-import { COUNT, type Field, list, optional, TEXT, tuple } from "../../storage/encoding/tuple.ts";
+import { COUNT, type Field, FLAG, list, optional, TEXT, tuple } from "../../storage/encoding/tuple.ts";
 import type { Wire } from "../../storage/encoding/wire.ts";
 import {
   decodeOverrideSettings,
@@ -21,8 +21,6 @@ import type { OverrideSettings, PolicySettings } from "../../storage/rules/types
 import type { Author } from "../../types.ts";
 import { GRANT_ROW } from "../books/codec.ts";
 import type { Grant } from "../books/types.ts";
-
-const FLAG = optional<true>({ encode: () => true, decode: () => true });
 
 /** Decimal text, because a reset's offset can take `used` beyond 64 bits. */
 const AMOUNT: Field<bigint> = { encode: String, decode: (value) => BigInt(TEXT.decode(value)) };

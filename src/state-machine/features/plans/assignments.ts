@@ -40,7 +40,7 @@ import {
 import type { Decided } from "./override-changes.ts";
 import { type Authorized, listPolicies, planConflict } from "./plan-changes.ts";
 import { PlanHistory } from "./plan-history.ts";
-import { findRepeat } from "./repeated-sign-ups.ts";
+import { findRepeat, isLaterNext } from "./repeated-sign-ups.ts";
 
 /** Begins the key of a timer, which continues with the subject. */
 export const PLAN_TIMER = "\u0004";
@@ -400,7 +400,9 @@ function storeChange(
   if (isOutdated) return { isRedated, hasEndedPeriod };
   scheduleCalendars(transaction, subject, after);
   const asOf = findStoredAsOf(change, behavior);
-  putAssignment(transaction, subject, datesAssignments ? { ...after, asOf, serial: stamp.serial } : after);
+  const hasLaterNext = (behavior.keepsOnlyAnchor && isLaterNext(change.before, after)) || undefined;
+  const stored = { ...after, asOf, serial: stamp.serial, hasLaterNext };
+  putAssignment(transaction, subject, datesAssignments ? stored : after);
   return { isRedated, hasEndedPeriod };
 }
 

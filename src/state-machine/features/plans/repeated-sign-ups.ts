@@ -6,7 +6,12 @@
 import { DAY_MS } from "../../../base/index.ts";
 import type { Behavior } from "../../behavior.ts";
 import { parseAnchorTime } from "../../storage/periods/anchor-time.ts";
-import type { Assignment, AssignmentPatch, ScheduledChange } from "../../storage/rules/plan-types.ts";
+import type {
+  Assignment,
+  AssignmentPatch,
+  ScheduledChange,
+  StoredAssignment,
+} from "../../storage/rules/plan-types.ts";
 
 /**
  * Payment providers retry a webhook for up to three days. The limit is exclusive, so that a trial of three days ends with a new period.
@@ -31,8 +36,18 @@ function repeatsNext(stored: ScheduledChange, next: ScheduledChange): boolean {
 }
 
 /** A customer who pays during a trial of the same plan differs from a repeat only in `next`. A patch with a plan replaces that field. */
-function replacesNext({ next }: AssignmentPatch, { next: stored }: Assignment): boolean {
-  return stored !== undefined && (!next || next.plan !== stored.plan);
+function endsTrial({ next }: AssignmentPatch, { next: stored, hasLaterNext }: StoredAssignment): boolean {
+  return stored !== undefined && !hasLaterNext && (!next || next.plan !== stored.plan);
+}
+
+/**
+ * The `hasLaterNext` of a changed assignment. A redelivered trial stores its `next` again, and replaces any `next` of its payment.
+ * Neither may count as the end of a trial, or each delivery would start a period.
+ */
+export function isLaterNext(before: StoredAssignment, after: Assignment): boolean {
+  if (after.next === undefined || after.plan !== before.plan) return false;
+  if (before.next === undefined) return after.anchor === before.anchor;
+  return before.hasLaterNext || after.next.plan !== before.next.plan;
 }
 
 /**
@@ -41,7 +56,7 @@ function replacesNext({ next }: AssignmentPatch, { next: stored }: Assignment): 
  */
 export function findRepeat(
   { patch, asOf, impliedPeriod }: SignUp,
-  before: Assignment,
+  before: StoredAssignment,
   isSuperseded: boolean,
   { keepsOnlyAnchor }: Behavior,
 ): SignUp | undefined {
@@ -51,7 +66,7 @@ export function findRepeat(
   if (asOf !== undefined && impliedPeriod <= asOf) return undefined;
   const anchoredAt = parseAnchorTime(before.anchor ?? "");
   if (anchoredAt === undefined || !isRedelivered(anchoredAt, impliedPeriod)) return undefined;
-  if (keepsOnlyAnchor && !isSuperseded && replacesNext(patch, before)) return undefined;
+  if (keepsOnlyAnchor && !isSuperseded && endsTrial(patch, before)) return undefined;
   const keepsNext = !keepsOnlyAnchor && patch.next && before.next && repeatsNext(before.next, patch.next);
   return {
     patch: { ...patch, anchor: undefined, next: keepsNext ? before.next : patch.next },

@@ -10,6 +10,7 @@ export interface Field<Value> {
 
 export const COUNT: Field<number> = { encode: (value) => value, decode: wire.decodeCount };
 export const TEXT: Field<string> = { encode: wire.wireString, decode: wire.decodeString };
+export const FLAG: Field<true | undefined> = optional<true>({ encode: () => true, decode: () => true });
 
 export function optional<Value>(field: Field<Value>): Field<Value | undefined> {
   return {

@@ -5,7 +5,7 @@
 
 import { compareKeys } from "../../keys.ts";
 import { TIME } from "../encoding/fields.ts";
-import { COUNT, type Field, optional, TEXT, tuple } from "../encoding/tuple.ts";
+import { COUNT, type Field, FLAG, optional, TEXT, tuple } from "../encoding/tuple.ts";
 import { decodeArray, decodeOptional, MalformedBytes, type Wire, wireTuple } from "../encoding/wire.ts";
 import { decodeLabel, decodeOverrideSettings, decodePolicyName, encodeOverrideSettings } from "./codec.ts";
 import {
@@ -42,7 +42,7 @@ const NEXT = tuple<ScheduledChange>({
   from: TIME,
   plan: NAME,
   anchor: LABEL,
-  newPeriod: optional<true>({ encode: () => true, decode: () => true }),
+  newPeriod: FLAG,
 });
 
 const ASSIGNMENT_FIELDS = {
@@ -59,6 +59,7 @@ export const ASSIGNMENT_ROW: Field<StoredAssignment> = tuple<StoredAssignment>({
   ...ASSIGNMENT_FIELDS,
   asOf: optional(TIME),
   serial: optional(COUNT),
+  hasLaterNext: FLAG,
 });
 
 export function encodeAssignmentPatch({ plan, next, zone, anchor }: AssignmentPatch): Wire {

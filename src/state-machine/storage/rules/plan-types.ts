@@ -45,6 +45,8 @@ export interface StoredAssignment extends Assignment {
   readonly asOf?: number | undefined;
   /** The serial of that request, which identifies the calendar of its scheduled change. */
   readonly serial?: number | undefined;
+  /** From cluster version 13: `next` was added or given another plan after the sign-up, so it is not the end of a trial. */
+  readonly hasLaterNext?: true | undefined;
 }
 
 /** Null removes a field. `plan` also cancels `next`: a customer who subscribes during a trial must keep the plan when the trial ends. */
