@@ -1,4 +1,4 @@
-/** Tells customers that their tokens are running out. */
+/** Tells customers that their tokens are running out. Notices of other kinds are ignored, because a later release may add kinds. */
 
 import { existsSync } from "node:fs";
 import { mkdir, readFile } from "node:fs/promises";

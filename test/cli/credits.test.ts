@@ -105,6 +105,17 @@ it("raftally notices, which lists low-credit alerts, prints only the next alert 
   expect(second.out).toMatch(/^\S+ tokens "ada": credit is used up$/);
 });
 
+it("raftally notices prints the amounts of a refusal, and the name of a kind that it does not know", async () => {
+  await run("grant add tokens ada payment 1000");
+  for (const cost of [400, 700]) await run(`limit tokens ada --cost ${cost}`);
+  expect((await run("notices")).out).toMatch(/^\S+ tokens "ada": refused a cost of 700, with 600 left$/);
+  cluster.intercept = async (_, send) => {
+    const response = await send();
+    return new Response((await response.text()).replace('"refused"', '"later"'), response);
+  };
+  expect((await run("notices")).out).toMatch(/^\S+ tokens "ada": later$/);
+});
+
 it("setting or lowering --late-events, which can close past billing periods, asks for confirmation at a terminal, but not in a script", async () => {
   const change = async (line: string, answer?: string) => {
     await run(line, answer);

@@ -119,6 +119,12 @@ describe("in the rate limit middleware, a flood of requests from one subject", (
     expect(cluster.used.get("a")).toBe(BigInt(expected[200]));
   });
 
+  it("is refused by the cluster itself at least once, so that a quota stores its notice", async () => {
+    const { cluster, run } = start(1_500n);
+    expect(await run("a", 2_000, 350)).toEqual({ 200: 1_500, 429: 500 });
+    expect(cluster.results.at(-1)).toMatchObject({ allowed: false, remaining: 0n });
+  });
+
   it("is served exactly up to its rate limit although the first checks time out", async () => {
     const { cluster, run, send } = start(10n);
     cluster.latencyMs = Infinity;

@@ -153,6 +153,15 @@ describe("a customer who has used 2,265 of its plan's 1,000", { timeout: 180_000
     await button(page, "Reset…").waitFor();
   });
 
+  it("has a notice with the amounts of its first refusal", async (context) => {
+    const { client, page } = await open(context, "/subjects");
+    await client.policies.put("words", { max: 10_000, per: "month", notifyAt: [80] });
+    for (const cost of [6_500, 4_000]) await client.limit({ policy: "words", subject: "globex", cost });
+    await page.reload();
+    const notices = page.getByRole("table", { name: "Notices" });
+    await notices.getByRole("row", { name: /globex.*refused a cost of 4,000, with 3,500 left/ }).waitFor();
+  });
+
   it("leaves an open search and the notices when it is erased, and its page says that nothing is stored", async (context) => {
     const { node, client, page } = await open(context, "/subjects");
     await client.policies.update("emails", { notifyAt: [80] });

@@ -1,10 +1,11 @@
 /** Clients that use plans, grants, slots and labels. limits-hold.ts compares each result with the naive model. */
 
-import type { Prng } from "../../src/base/index.ts";
+import { Prng } from "../../src/base/index.ts";
 import type { Command, Operation, Outcome } from "../../src/state-machine/index.ts";
 import { ClawbackDrawer } from "../state-machine/generators/clawback-commands.ts";
 import { JOB_POLICIES, JobDrawer } from "../state-machine/generators/job-commands.ts";
 import { PlanDrawer } from "../state-machine/generators/plan-commands.ts";
+import { RefusalDrawer } from "../state-machine/generators/refusal-commands.ts";
 import { SafeDefaultDrawer, withFlags } from "../state-machine/generators/safe-default-commands.ts";
 import { SlipDrawer } from "../state-machine/generators/slip-commands.ts";
 import { WebhookDrawer } from "../state-machine/generators/webhook-commands.ts";
@@ -29,6 +30,7 @@ export class PlanClients {
   readonly #clawbacks: ClawbackDrawer | undefined;
   readonly #safeDefaults: SafeDefaultDrawer | undefined;
   readonly #webhooks: WebhookDrawer | undefined;
+  readonly #refusals: RefusalDrawer | undefined;
   readonly #slips: SlipDrawer | undefined;
   /** Shows that the cluster has version 12. A run lasts less than a day, so an earlier check would store the only period. */
   #hasRebilled = false;
@@ -46,6 +48,9 @@ export class PlanClients {
     this.#clawbacks = options.profile.clawbacks ? new ClawbackDrawer(options.prng) : undefined;
     this.#safeDefaults = options.profile.safeDefaults ? new SafeDefaultDrawer(options.prng) : undefined;
     this.#webhooks = options.profile.lateWebhooks ? new WebhookDrawer(options.prng) : undefined;
+    this.#refusals = options.profile.refusals
+      ? new RefusalDrawer(new Prng(options.prng.between(1, 1e9)))
+      : undefined;
     this.#slips = options.profile.slips ? new SlipDrawer(options.prng) : undefined;
     this.#jobs = options.profile.jobs ? new JobDrawer(options.prng) : undefined;
     this.#missing = new Set([...this.#drawer.setup(), ...(this.#jobs ? JOB_POLICIES : [])]);
@@ -76,6 +81,7 @@ export class PlanClients {
       for (const one of this.#slips?.draw(this.#time, this.#hasRebilled) ?? []) this.#send(one);
     if (this.#slips !== undefined && this.#options.profile.namedPeriods && this.#missing.size === 0)
       this.#send(this.#slips.drawNamed(this.#time));
+    if (this.#missing.size === 0) for (const one of this.#refusals?.draw() ?? []) this.#send(one);
     if (this.#jobs !== undefined && this.#missing.size === 0) this.#send(this.#jobs.draw(true));
   }
 

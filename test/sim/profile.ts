@@ -135,6 +135,8 @@ export interface Profile {
   readonly slips: boolean;
   /** With `slips`: writes to periods that have no row, or belong to another calendar. */
   readonly namedPeriods: boolean;
+  /** Whether billers also send bursts of calls that exceed a quota with notices. */
+  readonly refusals: boolean;
   /** With `billers`, clients retry jobs, check seats, and set stock that has holds. */
   readonly jobs: boolean;
   /** With `billers`, the webhook is added this late, and posts its backlog concurrently to a receiver that seldom fails. */
@@ -240,6 +242,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     authors: false,
     slips: false,
     namedPeriods: false,
+    refusals: false,
     jobs: false,
     webhookAfterMs: 0,
     erasures: false,
@@ -411,6 +414,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
     authors: seed > HUNTING_SEEDS,
     slips: seed > HUNTING_SEEDS && seed % 3 === 0,
     namedPeriods: seed > HUNTING_SEEDS && seed % 6 === 3,
+    refusals: seed > HUNTING_SEEDS && seed % 6 === 1,
     jobs: seed > HUNTING_SEEDS,
   };
 }

@@ -133,6 +133,16 @@ async def test_a_flood_gets_exactly_its_limit(
     assert network.requests < 100
 
 
+async def test_a_flood_stores_one_notice(client: Client, aclient: AsyncClient, name: str) -> None:
+    client.put_policy(name, max=20, per="month", notify_at=[100])
+    assert await Site(aclient, policy=name).flood(name, 100) == {200: 20, 429: 80}
+    notices = [notice for notice in client.iter_notices() if notice["policy"] == name]
+    assert [(notice["kind"], notice.get("cost")) for notice in notices] == [
+        ("threshold", None),
+        ("refused", 1),
+    ]
+
+
 async def test_a_flood_gets_what_another_process_has_left(
     client: Client, aclient: AsyncClient, network: Network, name: str
 ) -> None:

@@ -1,4 +1,4 @@
-/** `client.notices`: the notices about thresholds, and low or used-up credit. */
+/** `client.notices`: the notices about thresholds, low or used-up credit, and refusals. */
 
 import { PAGE_MAX } from "../../base/index.ts";
 import type { Api } from "../connection/api.ts";

@@ -17,17 +17,20 @@ export const grant = z.object({
 const notice = z.object({
   cursor: z.string().describe("Continues after this notice. It also identifies the notice"),
   kind: z
-    .enum(["threshold", "exhausted", "low"])
+    .enum(["threshold", "exhausted", "low", "refused"])
     .describe(
-      "`threshold`: usage has reached `percent` of `limit`. `exhausted`: the last grant is used up. `low`: less than the policy's `notifyBelow` is left",
+      "`threshold`: usage has reached `percent` of `limit`. `exhausted`: the last grant is used up. `low`: less than the policy's `notifyBelow` is left. `refused`: the quota has begun to refuse the subject's calls. Ignore kinds that you do not know",
     ),
   policy: z.string(),
   ...periodOwner,
   percent: whole.describe("Only for `threshold`: the item of the policy's `notifyAt`").optional(),
+  cost: int64.describe("Only for `refused`: what the refused call would have added to the usage").optional(),
   remaining: int64
-    .describe("Only for `low`: the rest of the limit and the grants, ignoring holds and `maxOverage`")
+    .describe(
+      "Only for `low` and `refused`: the rest of the limit and the grants, ignoring holds. For `refused`, it includes the rest of `maxOverage`",
+    )
     .optional(),
-  used: bigInteger.describe("The period's recorded usage right after the write"),
+  used: bigInteger.describe("The period's recorded usage right after the write or the refusal"),
   limit: int64.describe("The subject's `max` for the period at that time, without grants"),
   recordedAt: z.iso.datetime(),
 });

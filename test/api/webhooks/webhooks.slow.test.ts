@@ -100,6 +100,19 @@ it("a webhook receives a usage alert and a closed billing period with the same d
   expect(usage[0]?.id).toBe(receiver.accepted[1]?.id);
 });
 
+it("a webhook receives the notice of a refusal with its amounts", async () => {
+  const { client, add, use } = await start();
+  const receiver = await add();
+  await use("acme", 65);
+  await client.limit({ policy: "tokens", subject: "acme", cost: 40 });
+  await until(() => receiver.accepted.length === 1);
+  const { body, headers } = defined(receiver.accepted[0], "test: a message has arrived");
+  expect(await verifyWebhook(receiver.secret, body, headers)).toMatchObject({
+    type: "notice",
+    data: { kind: "refused", subject: "acme", cost: 40n, remaining: 35n, used: 65n, limit: 100n },
+  });
+});
+
 it("a webhook receives only billing periods that end after its start time, which must be given while an ended period is open", async () => {
   const { client, add, use, pass } = await start();
   await client.policies.put("images", { max: 5, per: "day" });

@@ -73,7 +73,7 @@ it("appends exactly two log entries for each completion request", async () => {
 
 it("a customer who uses up the quota and then prepaid credits gets each warning (80%, 100%, credits) once, and an invoice by model", async () => {
   const { client, directory, complete, invoiceMarch } = await start();
-  // The job must skip the notices of the kind `low`.
+  // The job must skip the notices of the kinds `low` and `refused`.
   await client.policies.update("llm-tokens", { notifyBelow: 5 });
   const sent: string[] = [];
   const notify = (total: number): Promise<void> => {

@@ -283,11 +283,16 @@ export class LimitsHold {
       outcome.kind === "done" ? (outcome.time ?? 0) : earliestTime(request, outcome),
     );
     const { limiter } = model;
-    const { isLegacy, hasSubscriptions } = limiter;
+    const { isLegacy, hasSubscriptions, dueRefusals } = limiter;
     // The model has the oldest rules until its first entry, but a node always reads under the newest.
     Object.assign(limiter, { isLegacy: false, hasSubscriptions: true });
     const expected = bare(limiter.preview(request.operation, time));
     if (limiter.isExact) compare(`a read at ${index}`, outcome, expected);
+    if (limiter.isExact && !isDryRun && limiter.dueRefusals > dueRefusals)
+      throw new Violation(
+        "the first refusal stores a notice",
+        `a read at ${index}: ${canonicalText(request)}`,
+      );
     Object.assign(limiter, { isLegacy, hasSubscriptions });
   }
 

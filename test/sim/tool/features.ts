@@ -79,6 +79,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   authors: { authors: false },
   slips: { slips: false },
   namedPeriods: { namedPeriods: false },
+  refusals: { refusals: false },
   jobs: { jobs: false },
   webhookAfterMs: "size",
   erasures: { erasures: false },

@@ -6,6 +6,8 @@ import {
   type ItemOutcome,
   type Operation,
   QUERY_KINDS,
+  runQuery,
+  type WorkingSet,
 } from "../../../src/state-machine/index.ts";
 
 const REQUIRED: readonly string[] = [
@@ -23,6 +25,8 @@ const REQUIRED: readonly string[] = [
   "POLICY_CONFLICT",
 ];
 
+export const REFUSAL_NOTICE = "notice of a refusal";
+
 export class Coverage {
   readonly #seen = new Set<string>();
 
@@ -39,6 +43,12 @@ export class Coverage {
       else if (one.outcome.kind === "refused") this.note(one.outcome.code);
       else this.#noteOperation(item.command.operation);
     }
+  }
+
+  noteNotices(table: WorkingSet): void {
+    const answer = runQuery(table, { kind: "notices", after: 0, limit: 1_000 });
+    if (answer.kind === "notices" && answer.notices.some(({ cost }) => cost !== undefined))
+      this.note(REFUSAL_NOTICE);
   }
 
   #noteOperation(operation: Operation): void {

@@ -20,12 +20,13 @@ import { expectEqual } from "../../support/equal.ts";
 import { item } from "../generators/commands.ts";
 import { resolveOperation, withErasures } from "../generators/erasure-commands.ts";
 import { drawLimits, mixedHistory } from "../generators/mixed-commands.ts";
+import { REFUSING_SEEDS, withRefusals } from "../generators/refusal-commands.ts";
 import { withSafeDefaults } from "../generators/safe-default-commands.ts";
 import { withRebills } from "../generators/slip-commands.ts";
 import { checkContracts } from "../kits/contracts.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
-import { Coverage } from "./coverage.ts";
+import { Coverage, REFUSAL_NOTICE } from "./coverage.ts";
 import { counterReads, dryRuns, expiryReads, listKeys, otherReads, runScript } from "./reads.ts";
 
 const HISTORIES = 36;
@@ -100,7 +101,7 @@ function read(table: WorkingSet, query: StateQuery): unknown {
   return answer.kind === "changes" ? { ...answer, since: 0 } : answer;
 }
 
-function compare(seed: number, coverage: Coverage): void {
+function compare(seed: number, coverage: Coverage, hasRefusals = false): void {
   const prng = new Prng(seed);
   const limits = { ...drawLimits(prng), sessionBytesMax: prng.pick([100, 1e9]) };
   // The reference is flushed after each entry, and evicts nothing.
@@ -134,7 +135,7 @@ function compare(seed: number, coverage: Coverage): void {
   const isLater = seed > HISTORIES;
   const history = withSafeDefaults(mixedHistory(seed, reference, isLater ? 0 : prng.pick([0, 0, 8])), seed);
   const resolve = (one: Item, time = 0): Item => {
-    if (one.kind === "run" || !isLater) return one;
+    if (one.kind === "run" || !(isLater || hasRefusals)) return one;
     const operation = resolveOperation(reference, one.command.operation, time, () => reference.subjectKeys());
     return { ...one, command: { ...one.command, operation } };
   };
@@ -142,7 +143,8 @@ function compare(seed: number, coverage: Coverage): void {
     seed > HISTORIES + ERASING_HISTORIES
       ? withRebills(history, seed, reference)
       : withErasures(history, prng, reference);
-  for (const { script, ...drawn } of isLater ? later : history) {
+  const entries = isLater ? later : history;
+  for (const { script, ...drawn } of hasRefusals ? withRefusals(entries, seed, reference) : entries) {
     const payload = { ...drawn, items: drawn.items.map((one) => resolve(one, drawn.time)) };
     where = `seed ${seed}, entry ${at++}`;
     const commands = payload.items.flatMap((one) => (one.kind === "command" ? one.command : []));
@@ -161,6 +163,7 @@ function compare(seed: number, coverage: Coverage): void {
     if (isLater) queries.push(...expiryReads(reference));
     compareReads(prng.chance(0.5) ? queries : queries.toReversed(), prng.pick([0, 0.05, 0.3]));
   }
+  coverage.noteNotices(reference);
   for (const replica of replicas) {
     replica.flushAll();
     for (const table of TABLES) if (replica.disk.hasRows(table)) coverage.note(`table ${table.name}`);
@@ -172,4 +175,10 @@ it("random histories of all operations give the same results whenever rows are f
   for (let seed = 1; seed <= HISTORIES + ERASING_HISTORIES + REBILLING_HISTORIES; seed++)
     compare(seed, coverage);
   expect(coverage.findMissing(TABLES.map(({ name }) => `table ${name}`)), "never compared").toEqual([]);
+});
+
+it("refused calls store the same notices whenever rows are flushed or evicted", () => {
+  const coverage = new Coverage();
+  for (const seed of REFUSING_SEEDS) compare(seed, coverage, true);
+  expect(coverage.findMissing([REFUSAL_NOTICE])).not.toContain(REFUSAL_NOTICE);
 });

@@ -30,11 +30,12 @@ import {
   mixedHistory,
   NEWEST_FORMAT,
 } from "../generators/mixed-commands.ts";
+import { REFUSING_SEEDS, withRefusals } from "../generators/refusal-commands.ts";
 import { withSafeDefaults } from "../generators/safe-default-commands.ts";
 import { withRebills } from "../generators/slip-commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { memorySubjectKeys } from "../kits/subject-keys.ts";
-import { Coverage } from "./coverage.ts";
+import { Coverage, REFUSAL_NOTICE } from "./coverage.ts";
 import {
   comparableAnswer,
   comparableItem,
@@ -234,7 +235,7 @@ class Pair {
 }
 
 /** Returns whether the replicas were comparable until the end. */
-function compare(seed: number, coverage: Coverage): boolean {
+function compare(seed: number, coverage: Coverage, hasRefusals = false): boolean {
   const pair = new Pair(new Prng(seed), coverage);
   let at = 0;
   const { table } = pair.prompt;
@@ -243,10 +244,12 @@ function compare(seed: number, coverage: Coverage): boolean {
     seed > HISTORIES + ERASING_HISTORIES
       ? withRebills(history, seed, table)
       : withErasures(history, new Prng(seed), table);
-  for (const entry of seed > HISTORIES ? later : history) {
+  const entries = seed > HISTORIES ? later : history;
+  for (const entry of hasRefusals ? withRefusals(entries, seed, table) : entries) {
     pair.where = `seed ${seed}, entry ${at++}`;
     if (!pair.run(entry)) return false;
   }
+  coverage.noteNotices(table);
   pair.where = `seed ${seed}, at the end`;
   pair.finish();
   return true;
@@ -261,4 +264,10 @@ it("random histories of all operations give the same results whether background 
   const missing = coverage.findMissing([...Object.values(BACKLOGS), "set with expired holds"]);
   // Watches may wait for the backlog.
   expect(missing, "never compared").toEqual(["read changes"]);
+});
+
+it("refused calls store the same notices whether background cleanup lags or keeps up", () => {
+  const coverage = new Coverage();
+  for (const seed of REFUSING_SEEDS) compare(seed, coverage, true);
+  expect(coverage.findMissing([REFUSAL_NOTICE])).not.toContain(REFUSAL_NOTICE);
 });

@@ -36,6 +36,8 @@ export interface Account {
   extraAt?(time: number): bigint;
   /** Whether an amount fits an allowance that the period had at the call's timestamp, or later. */
   fitsLate?(amount: bigint): boolean;
+  /** Returns whether a notice is due for a refused call, which would have added `cost` to the usage. Stores it, except in a dry run. */
+  reportRefusal?(cost: bigint, isDryRun: boolean): boolean;
   /** The policy and the subject, if the policy has had grants. */
   readonly payer?: string | undefined;
   readonly slot?: Verdict["slot"] | undefined;

@@ -183,7 +183,13 @@ export class NaiveErasure {
       const notice = notices[serial - 1];
       if (notice?.subject !== subject) continue;
       const empty = { policy: "", subject: "", name: "", used: 0n, max: 0n };
-      notices[serial - 1] = { time: notice.time, ...empty, percent: undefined, left: undefined };
+      notices[serial - 1] = {
+        time: notice.time,
+        ...empty,
+        percent: undefined,
+        left: undefined,
+        cost: undefined,
+      };
       note("notices blanked");
     }
     return "complete";

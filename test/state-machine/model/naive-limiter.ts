@@ -244,6 +244,8 @@ export class NaiveLimiter {
   readonly plans: NaivePlans = new NaivePlans((name) => this.#note(name));
   /** Including those that the product has removed. */
   readonly notices: Notice[] = [];
+  /** Counts the refusals that needed a notice, even in a preview. */
+  dueRefusals = 0;
   /** The policies that a new one can adopt. */
   readonly deleted: Map<string, DeletedPolicy> = new Map();
   /** When the timers of the periods that no policy has adopted are removed. */
@@ -739,6 +741,11 @@ export class NaiveLimiter {
       periods: periods.stored,
       closesAt: ({ nominalUntil }) => closingTime(periods.retentions, nominalUntil),
       isStored: ({ key }) => [...periods.stored].some((period) => period.key === key),
+      storeFragment: (period) => {
+        const { keepMs } = this.policies.get(name)?.settings ?? {};
+        periods.add(period, this.#now);
+        if (keepMs !== undefined) setExpiry(period, period.nominalUntil + keepMs);
+      },
       isClosed: ({ nominalUntil: end }) => {
         const { closedUpTo = 0, settings: { lateMs = NEVER } = {} } = this.policies.get(name) ?? {};
         return end <= closedUpTo || end + lateMs <= this.#now;
@@ -1160,6 +1167,9 @@ export class NaiveLimiter {
         direct.push({ key: account.name, recorded, by, reserved: undefined, at: charge.id?.at ?? limit.at });
       }
       if (!isDryRun) charge.savePeriods?.(isAllowed && !("isSkipped" in step));
+      const isRefused = this.hasFewerGuesses && isEnforced && wait !== 0 && limit.cost > 0n;
+      const needed = (step.after.value ?? 0n) - (before.value ?? 0n) + (charge.id?.hold?.hold?.by ?? 0n);
+      if (isRefused && account.reportRefusal?.(needed, isDryRun)) this.dueRefusals++;
       this.#note(`calls allowed by ${account.kind}`, isAllowed && limit.cost > 0n);
       this.#note(`calls refused by ${account.kind}`, isEnforced && wait !== 0);
       this.#note("calls refused by one of several limits", !isAllowed && wait === 0);

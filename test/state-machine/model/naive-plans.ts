@@ -168,7 +168,24 @@ export const RARE_NAMED_PERIOD_CASES = [
   "increments of a closed period without a row refused",
 ] as const;
 
+/** The rules of payload format 12 for the notice `refused`. */
+export const REFUSAL_CASES = [
+  "notices of a refusal",
+  "refusals reported already",
+  "refusals that holds caused",
+  "refusals of a call above the whole limit",
+  "refusals without a counter",
+  "refusals outside the running period",
+  "thresholds that a refusal reported",
+  "refusals reported again after a grant",
+] as const;
+
+/** The simulator runs too briefly for this. */
+export const RARE_REFUSAL_CASES = ["notices of a refusal in a fragment without a counter"] as const;
+
 export type PlanCase = (
+  | typeof REFUSAL_CASES
+  | typeof RARE_REFUSAL_CASES
   | typeof NAMED_PERIOD_CASES
   | typeof RARE_NAMED_PERIOD_CASES
   | typeof SLIP_CASES

@@ -25,7 +25,13 @@ import {
   type PaidPeriod,
 } from "./allowances.ts";
 import { draw, listLatestDraws, popDraw, undoDraws } from "./draws.ts";
-import { forgetLowNotices, type NoticeAmounts, notifyIfLow, notifyThresholds } from "./notifier.ts";
+import {
+  forgetShortages,
+  type NoticeAmounts,
+  notifyIfLow,
+  notifyRefusal,
+  notifyThresholds,
+} from "./notifier.ts";
 import { OpenLedger } from "./open-ledger.ts";
 import {
   addOverage,
@@ -36,7 +42,7 @@ import {
   splitOverages,
   sumOverages,
 } from "./overages.ts";
-import type { ClawedBackUsage, Grant, Ledger, Overage } from "./types.ts";
+import type { ClawedBackUsage, Grant, Ledger, Overage, RefusedCall } from "./types.ts";
 import type { LimitWriter } from "./view.ts";
 
 /** Dated changes split the overage into at most this many spans. The number must be the same on all nodes. */
@@ -465,8 +471,14 @@ export class Balance {
     ledger.hasWriteOff = undefined;
   }
 
-  forgetLowNotices(): void {
-    forgetLowNotices(this.#open);
+  /** Returns whether there is a notice to store. The period must be running. */
+  notifyRefusal(call: RefusedCall): boolean {
+    const amounts = this.#noticeAmounts(0n, this.#history.view.time);
+    return notifyRefusal(this.#open, amounts, call, this.#sharing?.own?.notified);
+  }
+
+  forgetShortages(): void {
+    forgetShortages(this.#open);
   }
 
   /** Makes the whole allowance available again. Grants stay spent, and overage stays due. */

@@ -150,10 +150,10 @@ const NOTICE_FIELDS = {
   max: SUM,
   percent: optional(COUNT),
 };
-const RELEASED_NOTICE = tuple<Omit<Notice, "left">>(NOTICE_FIELDS, "null");
-const LOW_NOTICE = tuple<Notice>({ ...NOTICE_FIELDS, left: OPTIONAL_SUM });
+const RELEASED_NOTICE = tuple<Omit<Notice, "left" | "cost">>(NOTICE_FIELDS, "null");
+const FULL_NOTICE = tuple<Notice>({ ...NOTICE_FIELDS, left: OPTIONAL_SUM, cost: OPTIONAL_SUM });
 
 export const NOTICE: Field<Notice> = {
-  encode: (notice) => (notice.left === undefined ? RELEASED_NOTICE : LOW_NOTICE).encode(notice),
-  decode: LOW_NOTICE.decode,
+  encode: (notice) => (notice.left === undefined ? RELEASED_NOTICE : FULL_NOTICE).encode(notice),
+  decode: FULL_NOTICE.decode,
 };

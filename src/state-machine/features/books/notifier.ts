@@ -1,12 +1,14 @@
-/** Decides which notices a change of one period's balance causes: a threshold, low credit, or credit that is used up. */
+/** Decides which notices one period's balance causes: a threshold, low credit, credit that is used up, or a refusal. */
 
 import { isLive } from "./account.ts";
 import type { OpenLedger } from "./open-ledger.ts";
+import type { Notice, RefusedCall } from "./types.ts";
 
 /** A period remembers this many notices. It must be the same on all nodes. */
 const NOTIFIED_MAX = 64;
-/** Replaces the percentage in `Ledger.notified`. */
+/* These replace the percentage in `Ledger.notified`. */
 const LOW = "low";
+const REFUSED = "refused";
 /** Ends the name of a notice about the next paid period. */
 const NEXT = " next";
 
@@ -33,8 +35,9 @@ export function listNotified(notified: readonly string[], isNext: boolean): read
     : notified;
 }
 
-export function forgetLowNotices(open: OpenLedger): void {
-  const kept = open.ledger.notified.filter((name) => !name.startsWith(LOW));
+/** After a new grant, low credit and a refusal are reported again. */
+export function forgetShortages(open: OpenLedger): void {
+  const kept = open.ledger.notified.filter((name) => !name.startsWith(LOW) && !name.startsWith(REFUSED));
   if (kept.length < open.ledger.notified.length) open.edit().notified = kept;
 }
 
@@ -72,7 +75,23 @@ export function notifyIfUsedUp(open: OpenLedger, amounts: NoticeAmounts): void {
   const { account } = open;
   if (account.isExhausted || account.grants.some((grant) => isLive(grant, open.history.view.time))) return;
   account.isExhausted = true;
-  notify(open, amounts, undefined);
+  notify(open, amounts, { percent: undefined });
+}
+
+/** Returns false, and leaves the ledger unchanged, if a refusal under these limits has been reported. */
+export function notifyRefusal(
+  open: OpenLedger,
+  amounts: NoticeAmounts,
+  { cost, left, maxOverage }: RefusedCall,
+  notifiedElsewhere: readonly string[] | undefined,
+): boolean {
+  const name = `${REFUSED} ${amounts.max} ${maxOverage}`;
+  if (open.ledger.notified.includes(name)) return false;
+  // If a lower limit has cut the subject off, no usage follows that would report the thresholds.
+  notifyThresholds(open, amounts, notifiedElsewhere);
+  remember(open, name);
+  notify(open, amounts, { percent: undefined, left, cost });
+  return true;
 }
 
 function notifyOnce(
@@ -84,18 +103,21 @@ function notifyOnce(
   const name = `${percent ?? LOW} ${amounts.max}`;
   const { notified } = open.ledger;
   if (notified.includes(name) || notified.includes(name + NEXT)) return;
-  open.edit().notified = [...notified, amounts.isNext ? name + NEXT : name].slice(-NOTIFIED_MAX);
-  notify(open, amounts, percent, left);
+  remember(open, amounts.isNext ? name + NEXT : name);
+  notify(open, amounts, { percent, left });
+}
+
+function remember(open: OpenLedger, name: string): void {
+  open.edit().notified = [...open.ledger.notified, name].slice(-NOTIFIED_MAX);
 }
 
 function notify(
   open: OpenLedger,
   { used, max }: NoticeAmounts,
-  percent: number | undefined,
-  left?: bigint,
+  { percent, left, cost }: Pick<Notice, "percent" | "left" | "cost">,
 ): void {
   const { view, owner } = open.history;
   const about = { policy: owner.policy.name, subject: owner.subject, name: open.ledger.name };
   open.notices ??= [];
-  open.notices.push({ time: view.time, used, max, percent, left, ...about });
+  open.notices.push({ time: view.time, used, max, percent, left, cost, ...about });
 }

@@ -114,8 +114,19 @@ export interface Notice {
   readonly max: bigint;
   /** The threshold. A notice without `percent` and `left` reports that the last grant was used up. */
   readonly percent: number | undefined;
-  /** The rest of the allowance and the grants, which is below the policy's `notifyBelow`. */
+  /** The rest of the allowance and the grants, which is below the policy's `notifyBelow`. With `cost`, see {@link RefusedCall}. */
   readonly left?: bigint | undefined;
+  /** Set if the notice reports a refused call. */
+  readonly cost?: bigint | undefined;
+}
+
+/** A call that does not fit its quota, even without holds. */
+export interface RefusedCall {
+  /** What the call would have added to the recorded usage. */
+  readonly cost: bigint;
+  /** The largest cost that fits the allowance, the grants and `maxOverage`. */
+  readonly left: bigint;
+  readonly maxOverage: bigint;
 }
 
 export interface RowWriter {

@@ -231,7 +231,7 @@ function addGrant(
   if (hasExpired) balance.payOverageBeforeExpiry(unspent(), 0);
   else {
     balance.payOverage(unspent());
-    balance.forgetLowNotices();
+    balance.forgetShortages();
   }
   customer.change(running, balance, LEDGER_ONLY);
   return unspent();

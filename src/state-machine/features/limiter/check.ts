@@ -221,6 +221,7 @@ function count(
     if (!isAllowed && (needsExpiry || (check.resets === true && behavior.resetsDespiteHolds)))
       changed.push(charge.meter);
   }
+  if (!isAllowed && behavior.notifiesRefusals) reportRefusals(parts, changed);
   const verdicts = new Array<Verdict>(parts.length);
   let position = 0;
   for (const part of parts) {
@@ -234,6 +235,17 @@ function count(
     verdicts[position++] = toVerdict(charge, wait, result);
   }
   return { verdicts, changed };
+}
+
+/** Adds the notices of the refusing limits to `changed`, after the adoption of their periods. */
+function reportRefusals(parts: readonly Part[], changed: Change[]): void {
+  for (const part of parts) {
+    const { charge, amount, wait } = part;
+    // A grant or a new period begins with a check that costs 0, which is not a call of the subject.
+    if (wait === 0 || !charge.isEnforced || amount === undefined || charge.limit.cost === 0n) continue;
+    const notices = charge.meter.reportRefusal?.(part, amount);
+    if (notices !== undefined) changed.push(notices);
+  }
 }
 
 /** 0 if the amount fits now, and undefined if it never will. Starts the limit's block if the amount does not fit. */

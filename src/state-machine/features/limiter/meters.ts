@@ -79,6 +79,8 @@ export interface Meter {
   fitsAt(cost: bigint, hold?: Expiry): number | undefined;
   /** Counts the call, whether or not it fits. A refund stops at 0. @param amount - the result of `amount`. */
   take(call: Call, amount: bigint): EventResult | CommandRefusal | undefined;
+  /** Returns the notices about a call that the meter has refused, if any are due. @param amount - the result of `amount`. */
+  reportRefusal?(call: Call, amount: bigint): Change | undefined;
   /** Renews the event's hold. Without `until`, frees its slot. Returns undefined if nothing changes. */
   changeHold?(event: OpenEvent | undefined, until: number | undefined): Change | CommandRefusal | undefined;
   /** Records the ID of an event, and counts nothing. A repeat must have the amount `requested`. */

@@ -3,15 +3,16 @@
 import { greater, lesser } from "../../../base/index.ts";
 import type { LimitHistory } from "../../storage/period-rows/limit-history.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
+import { periodExpiry } from "../../storage/rules/past.ts";
 import type { PolicySettings, Rule } from "../../storage/rules/types.ts";
 import type { EventRecord } from "../../types.ts";
 import { Balance } from "../books/balance.ts";
 import { claimedCredit } from "../books/claims.ts";
-import { Customer, type Effects } from "../books/customer.ts";
+import { Customer, type Effects, LEDGER_ONLY } from "../books/customer.ts";
 import { readSharing } from "../books/read-balance.ts";
 import { periodKey } from "../books/subject-periods.ts";
-import type { LimitView, LimitWriter, NewEvent } from "../books/view.ts";
-import { CounterMeter } from "./meters.ts";
+import type { Change, LimitView, LimitWriter, NewEvent } from "../books/view.ts";
+import { type Call, CounterMeter } from "./meters.ts";
 
 interface Quota {
   readonly key: string;
@@ -131,6 +132,44 @@ export class QuotaMeter extends CounterMeter {
     return super.fitsAt(
       cost - (this.#mayExceed ? this.#balance.credit(this.#quota.period.until) + this.#maxOverage : 0n),
     );
+  }
+
+  reportRefusal({ event }: Call, amount: bigint): Change | undefined {
+    const { history, period } = this.#quota;
+    const { policy } = history.owner;
+    if ((policy.settings.notifyAt ?? policy.settings.notifyBelow) === undefined || !this.#isInUse)
+      return undefined;
+    const cost = amount + (event?.hold?.hold?.by ?? 0n);
+    const left = this.#leftWithoutHolds;
+    const isTemporary = cost <= left;
+    // A call that exceeds the whole limit is itself at fault, and smaller calls still pass.
+    const isOversized = left > 0n && cost > left + this.used - this.held;
+    if (isTemporary || isOversized) return undefined;
+    if (!this.#balance.notifyRefusal({ cost, left, maxOverage: this.#maxOverage })) return undefined;
+    // A fragment without a counter may get its row here, and the row needs a timer that removes it.
+    const expiring = { ...period, expiresAt: periodExpiry(policy, period.nominalUntil) };
+    return {
+      store: (writer) => Customer.change(this.#view, writer, history, expiring, this.#balance, LEDGER_ONLY),
+    };
+  }
+
+  /** Whether the period is running, and has a counter or usage in another fragment. A made-up subject must leave no rows. */
+  get #isInUse(): boolean {
+    const { from, until } = this.#quota.period;
+    const { time } = this.#view;
+    if (time < from || time >= until) return false;
+    return this.#view.counter(this.key) !== undefined || this.usedElsewhere > 0n;
+  }
+
+  /** The largest cost that would fit if the subject had no holds, in this period or in any other. */
+  get #leftWithoutHolds(): bigint {
+    const balance = this.#balance;
+    const unused = greater(0n, this.capacity - this.used + this.held);
+    if (this.#isBlocked) return unused;
+    const credit = balance.credit(this.#checkedAt);
+    const room = balance.roomAt(this.#usedAt);
+    if (credit + balance.granted + this.#maxOverage === 0n && room === balance.room) return unused;
+    return room + credit + greater(0n, this.#maxOverage - balance.debtAt(this.#usedAt));
   }
 
   protected override add(cost: bigint): void {

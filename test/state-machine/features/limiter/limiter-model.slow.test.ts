@@ -20,6 +20,7 @@ import { erasureHistory, LEAVER, STAYER } from "../../generators/erasure-history
 import { jobHistory } from "../../generators/job-commands.ts";
 import { addressHistory, limiterHistory, restoreHistory } from "../../generators/limiter-commands.ts";
 import { DIRECT_SUBJECT, planHistory, SUBJECTS } from "../../generators/plan-commands.ts";
+import { refusalHistory } from "../../generators/refusal-commands.ts";
 import { safeDefaultHistory } from "../../generators/safe-default-commands.ts";
 import { namedPeriodHistory, slipHistory } from "../../generators/slip-commands.ts";
 import { webhookHistory } from "../../generators/webhook-commands.ts";
@@ -44,8 +45,10 @@ import {
   PLAN_CASES,
   RARE_NAMED_PERIOD_CASES,
   RARE_PLAN_CASES,
+  RARE_REFUSAL_CASES,
   RARE_SAFE_DEFAULT_CASES,
   RARE_WEBHOOK_CASES,
+  REFUSAL_CASES,
   RETRY_CASES,
   SAFE_DEFAULT_CASES,
   SLIP_CASES,
@@ -311,6 +314,16 @@ describe("the limiter", () => {
     [291, "an earlier allowance includes a run of increments of a period without a row"],
   ])("matches the reference model in seed %i, where %s", (seed) => {
     expectAgreement(seed, WIDE, undefined, undefined, namedPeriodHistory);
+  });
+
+  it("matches the reference model when quotas with notices refuse calls, before and after version 13", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(20, 200); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, refusalHistory);
+    expect(
+      [...REFUSAL_CASES, ...RARE_REFUSAL_CASES].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
   });
 
   it("matches the reference model when the subjects are IP addresses", () => {
