@@ -130,8 +130,10 @@ function applyKeepEvents(
   period: StoredPeriod,
 ): ExpiryChange | undefined {
   const { workingSet, writeSet, totals } = transaction;
-  if (!writeSet.at(periodKey(owner, period.name)).exists) return undefined;
-  const change = findEventsChange(workingSet, owner, period, totals.time);
+  const counter = writeSet.at(periodKey(owner, period.name));
+  if (!counter.exists) return undefined;
+  const hasNewEvents = writeSet.sum(counter, "events").count > workingSet.eventLog.sum(counter.key).count;
+  const change = findEventsChange(workingSet, owner, period, { time: totals.time, hasNewEvents });
   if (change !== undefined) setEventsTimer(transaction, owner, period);
   return change;
 }

@@ -153,7 +153,7 @@ export function previewKeptEvents(
   const changes = query.periods.map((named) => {
     const owner = { policy, subject: named.subject };
     const period = findNamedPeriod(view, owner, named);
-    return period && findEventsChange(workingSet, owner, period, time);
+    return period && findEventsChange(workingSet, owner, period, { time });
   });
   return { kind: query.kind, changes };
 }

@@ -5,6 +5,7 @@ import type { PolicySubject } from "../../storage/rules/types.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import { Customer, LEDGER_ONLY } from "./customer.ts";
+import { countLoggedEvents } from "./dropped-events.ts";
 import type { EntryState } from "./entry-state.ts";
 import { periodKey } from "./subject-periods.ts";
 
@@ -28,11 +29,8 @@ export function estimateEventsRead(
   const { time } = workingSet.totals();
   let events = 0;
   for (const owner of owners)
-    for (const { name } of workingSet.rows(PERIODS).nearAny(owner, times)) {
-      const key = periodKey(owner, name);
-      const { count = 0, length = 0 } = workingSet.eventLog.chain(key) ?? {};
-      events += Math.min(length, count - workingSet.droppedEvents(key, time));
-    }
+    for (const { name } of workingSet.rows(PERIODS).nearAny(owner, times))
+      events += countLoggedEvents(workingSet, periodKey(owner, name), time);
   return Math.min(events, EVENTS_READ_MAX) * (owners.some(({ policy }) => policy.hasGrants) ? 2 : 1);
 }
 

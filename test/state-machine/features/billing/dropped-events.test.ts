@@ -75,6 +75,13 @@ describe.each([
     expect(account.on("04-04").countRows(EVENT_LOG)).toBe(0);
   });
 
+  it("gets no events back by a raise and apply-expiry", () => {
+    const account = start().on("04-02");
+    account.patchPolicy({ keepEvents: 90 * DAY_MS });
+    expect(account.applyExpiry(false)).toEqual({ updated: 0, removed: 0 });
+    expect(account.statement(JANUARY)).toEqual([]);
+  });
+
   it.each([undefined, 200 * DAY_MS])(
     "needs apply-expiry if it was stored under a keepEvents of %s",
     (keepEventsMs) => {
