@@ -137,6 +137,8 @@ export interface Profile {
   readonly namedPeriods: boolean;
   /** Whether billers also send bursts of calls that exceed a quota with notices. */
   readonly refusals: boolean;
+  /** With `limiters`: policies that get `keepEvents` while their events are redelivered. */
+  readonly dropsEvents: boolean;
   /** With `billers`, clients retry jobs, check seats, and set stock that has holds. */
   readonly jobs: boolean;
   /** With `billers`, the webhook is added this late, and posts its backlog concurrently to a receiver that seldom fails. */
@@ -243,6 +245,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     slips: false,
     namedPeriods: false,
     refusals: false,
+    dropsEvents: false,
     jobs: false,
     webhookAfterMs: 0,
     erasures: false,
@@ -415,6 +418,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
     slips: seed > HUNTING_SEEDS && seed % 3 === 0,
     namedPeriods: seed > HUNTING_SEEDS && seed % 6 === 3,
     refusals: seed > HUNTING_SEEDS && seed % 6 === 1,
+    dropsEvents: seed > HUNTING_SEEDS && seed % 7 === 5,
     jobs: seed > HUNTING_SEEDS,
   };
 }

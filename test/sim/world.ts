@@ -18,6 +18,7 @@ import { Clients } from "./clients.ts";
 import { startClockResets } from "./clock-resets.ts";
 import { Courier } from "./courier.ts";
 import { type Counted, Coverage, countingRuns } from "./coverage.ts";
+import { DropClients } from "./drop-clients.ts";
 import { ErasureClients, mayBeErased } from "./erasure-clients.ts";
 import { EventQueue } from "./event-queue.ts";
 import { type FaultId, Faults, type Happened } from "./faults.ts";
@@ -130,6 +131,7 @@ export class World {
   readonly #webhooks: WebhookClients;
   readonly #subscribers: PlanClients;
   readonly #erasures: ErasureClients;
+  readonly #drops: DropClients;
   readonly #nemesis: Nemesis;
   readonly #links: Links;
   readonly #roster: Roster;
@@ -197,6 +199,7 @@ export class World {
       isExempt: (subject) => profile.erasures && mayBeErased(subject),
     });
     this.#erasures = this.#makeErasureClients();
+    this.#drops = this.#makeDropClients();
     this.#webhooks = new WebhookClients({ ...known, prng: stream("webhook"), limiters: this.#limiters });
     const views = this.#views;
     this.#operator = new Operator({ ...known, prng: stream("operator"), views, log: this.#log });
@@ -222,6 +225,15 @@ export class World {
     const billing = new Billing(stream("billing clients"), () => this.#clusterTime, profile.stockCounts);
     const workload = new Workload(stream("clients"), profile, billing);
     this.#clients = new Clients({ ...known, workload, forwardingPrng: stream("forwarding clients") });
+  }
+
+  #makeDropClients(): DropClients {
+    return new DropClients({
+      queue: this.#queue,
+      prng: this.#stream("drop clients"),
+      limiters: this.#limiters,
+      clusterTime: () => this.#clusterTime,
+    });
   }
 
   #makeErasureClients(): ErasureClients {
@@ -401,6 +413,7 @@ export class World {
     if (this.profile.billers > 0) this.#webhooks.start();
     this.#subscribers.start();
     if (this.profile.erasures && this.profile.billers > 0) this.#erasures.start();
+    if (this.profile.dropsEvents && this.profile.limiters > 0) this.#drops.start();
     this.#operator.start();
     this.#announcer.start();
     this.#nemesis.start();
@@ -426,6 +439,7 @@ export class World {
     this.#webhooks.stop();
     this.#subscribers.stop();
     this.#erasures.stop();
+    this.#drops.stop();
     this.#scripts.rest();
     this.#roster.keep();
     this.#tryMajority();

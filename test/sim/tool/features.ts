@@ -80,6 +80,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   slips: { slips: false },
   namedPeriods: { namedPeriods: false },
   refusals: { refusals: false },
+  dropsEvents: { dropsEvents: false },
   jobs: { jobs: false },
   webhookAfterMs: "size",
   erasures: { erasures: false },

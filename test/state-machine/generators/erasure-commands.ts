@@ -48,6 +48,10 @@ export function resolveOperation(
     return { ...operation, periods: names.slice(-3).map((name) => ({ subject: "x", name })) };
   }
   if (operation.kind !== "applyExpiry") return withAnchors(table, operation, time);
+  if (operation.dropsEvents) {
+    const keys = (table.list(`${operation.policy}:`, undefined, 200) ?? []).map(({ key }) => key.split(":"));
+    return { ...operation, periods: keys.map(([, subject = "", name = ""]) => ({ subject, name })) };
+  }
   const policy = rules.policy(operation.policy);
   const answer = policy && runQuery(table, { kind: "outdatedPeriods", policy, after: "", limit: 200 });
   return answer?.kind === "outdatedPeriods" ? { ...operation, periods: answer.periods } : operation;

@@ -18,8 +18,9 @@ import {
 } from "../../../src/state-machine/index.ts";
 import { expectEqual } from "../../support/equal.ts";
 import { item } from "../generators/commands.ts";
+import { drawDrops } from "../generators/drop-commands.ts";
 import { resolveOperation, withErasures } from "../generators/erasure-commands.ts";
-import { drawLimits, mixedHistory } from "../generators/mixed-commands.ts";
+import { drawLimits, type MixedEntry, mixedHistory } from "../generators/mixed-commands.ts";
 import { REFUSING_SEEDS, withRefusals } from "../generators/refusal-commands.ts";
 import { withSafeDefaults } from "../generators/safe-default-commands.ts";
 import { withRebills } from "../generators/slip-commands.ts";
@@ -32,6 +33,7 @@ import { counterReads, dryRuns, expiryReads, listKeys, otherReads, runScript } f
 const HISTORIES = 36;
 /** These follow the other histories. */
 const ERASING_HISTORIES = 9;
+const DROPPING_HISTORIES = 4;
 const REBILLING_HISTORIES = 9;
 
 /** A node that takes each step of a flush at a random time, and sometimes crashes. */
@@ -143,7 +145,8 @@ function compare(seed: number, coverage: Coverage, hasRefusals = false): void {
     seed > HISTORIES + ERASING_HISTORIES
       ? withRebills(history, seed, reference)
       : withErasures(history, prng, reference);
-  const entries = isLater ? later : history;
+  const dropsEvents = !hasRefusals && seed > HISTORIES + ERASING_HISTORIES + REBILLING_HISTORIES;
+  const entries: Iterable<MixedEntry> = dropsEvents ? drawDrops(seed, 40) : isLater ? later : history;
   for (const { script, ...drawn } of hasRefusals ? withRefusals(entries, seed, reference) : entries) {
     const payload = { ...drawn, items: drawn.items.map((one) => resolve(one, drawn.time)) };
     where = `seed ${seed}, entry ${at++}`;
@@ -172,7 +175,7 @@ function compare(seed: number, coverage: Coverage, hasRefusals = false): void {
 
 it("random histories of all operations give the same results whenever rows are flushed or evicted", () => {
   const coverage = new Coverage();
-  for (let seed = 1; seed <= HISTORIES + ERASING_HISTORIES + REBILLING_HISTORIES; seed++)
+  for (let seed = 1; seed <= HISTORIES + ERASING_HISTORIES + REBILLING_HISTORIES + DROPPING_HISTORIES; seed++)
     compare(seed, coverage);
   expect(coverage.findMissing(TABLES.map(({ name }) => `table ${name}`)), "never compared").toEqual([]);
 });

@@ -22,6 +22,7 @@ import {
 import type { PayloadHead } from "../../../src/state-machine/types.ts";
 import { expectEqual } from "../../support/equal.ts";
 import { item } from "../generators/commands.ts";
+import { drawDrops } from "../generators/drop-commands.ts";
 import { resolveOperation, withErasures } from "../generators/erasure-commands.ts";
 import {
   drawLimits,
@@ -52,6 +53,7 @@ const HISTORIES = 36;
 /** These follow the other histories. */
 const ERASING_HISTORIES = 9;
 const REBILLING_HISTORIES = 9;
+const DROPPING_HISTORIES = 16;
 const AMPLE = 1_000_000;
 /** Repeating a command this often, with a work limit of 1, clears any backlog of these histories. */
 const ATTEMPTS_MAX = 1_000;
@@ -270,4 +272,17 @@ it("refused calls store the same notices whether background cleanup lags or keep
   const coverage = new Coverage();
   for (const seed of REFUSING_SEEDS) compare(seed, coverage, true);
   expect(coverage.findMissing([REFUSAL_NOTICE])).not.toContain(REFUSAL_NOTICE);
+});
+
+it("periods drop their events at the same times whether background cleanup lags or keeps up", () => {
+  let complete = 0;
+  for (let seed = 1; seed <= DROPPING_HISTORIES; seed++) {
+    const pair = new Pair(new Prng(seed), new Coverage());
+    const isComparable = drawDrops(seed, 40).every((entry, at) => {
+      pair.where = `seed ${seed}, entry ${at}`;
+      return pair.run(entry);
+    });
+    if (isComparable) complete++;
+  }
+  expect(complete).toBeGreaterThan(0.75 * DROPPING_HISTORIES);
 });

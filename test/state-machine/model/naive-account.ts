@@ -11,6 +11,8 @@ export interface LimiterCounters {
   put(key: string, value: bigint, expiry: number | undefined, edit?: Edit): Changed;
   /** Gives a hold another expiry, which takes no revision. */
   moveHold(key: string, id: string, at: number): void;
+  /** Forgets the IDs of the counter's events, which takes no revision. */
+  dropEvents(key: string): void;
   remove(key: string): void;
   revision(): number;
 }

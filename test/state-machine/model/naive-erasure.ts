@@ -13,6 +13,7 @@ import type { Notice } from "../../../src/state-machine/index.ts";
 import { PERIOD_UNITS } from "../../../src/state-machine/storage/periods/periods.ts";
 import type { LimiterCounters } from "./naive-account.ts";
 import type { Policy } from "./naive-assignments.ts";
+import type { NaiveDrops } from "./naive-drops.ts";
 import type { NaivePeriod } from "./naive-periods.ts";
 import { type NaivePlans, takeDue } from "./naive-plans.ts";
 
@@ -48,6 +49,7 @@ interface Surroundings {
   readonly policies: ReadonlyMap<string, Policy>;
   readonly deleted: ReadonlyMap<string, Policy>;
   readonly plans: NaivePlans;
+  readonly drops: NaiveDrops;
   readonly notes: Map<string, unknown>;
   readonly notices: Notice[];
   /** The timers of the periods that no policy has adopted, with the keys of their counters. */
@@ -109,26 +111,29 @@ export class NaiveErasure {
     return this.#eraseListed(step);
   }
 
-  /** Returns the numbers of updated and of removed counters. */
+  /** Returns the numbers of updated and of removed periods, and of those that drop their events, if any. */
   applyExpiry(
-    { policy: name, periods: listed }: Omit<ApplyExpiry, "kind">,
+    { policy: name, periods: listed, dropsEvents }: Omit<ApplyExpiry, "kind">,
     policy: Policy,
     now: number,
-  ): [number, number] {
+  ): [number, number, ...number[]] {
     const { counters, note } = this.#world;
-    let [updated, removed] = [0, 0];
+    let [updated, removed, dropped] = [0, 0, 0];
     for (const { subject, name: periodName, inferred } of listed) {
       const [base, key] = [`${name}:${subject}`, `${name}:${subject}:${periodName}`];
       const counter = counters.get(key);
       const period = policy.periods.findOrAdopt(base, key, counter && inferred, now);
       if (period === undefined || (!counter && (period.hasExpired || period.expiry <= now))) continue;
       const expiry = period.nominalUntil + (policy.settings.keepMs ?? NEVER);
+      const ofEvents = dropsEvents && counter && expiry > now && this.#world.drops.apply(policy, period, now);
+      if (ofEvents === "dropped") dropped++;
+      if (ofEvents === "updated") updated++;
       if (counter && expiry <= now) {
         counters.remove(key);
         removed++;
       } else if (counter && expiry !== (counter.expiry ?? NEVER)) {
         counters.put(key, counter.value, expiry === NEVER ? undefined : expiry);
-        updated++;
+        if (!ofEvents) updated++;
       }
       if (period.hasExpired || expiry !== period.expiry || expiry <= now) period.sweepAt = expiry;
       Object.assign(period, { expiry, hasExpired: false, hadCounter: period.hadCounter || Boolean(counter) });
@@ -136,7 +141,7 @@ export class NaiveErasure {
     }
     note("expiries changed", updated > 0);
     note("counters removed by a new expiry", removed > 0);
-    return [updated, removed];
+    return dropped === 0 ? [updated, removed] : [updated, removed, dropped];
   }
 
   #stop(reason: "a plan" | "a grant" | "a counter"): StepResult {
@@ -175,6 +180,7 @@ export class NaiveErasure {
     }
     for (const state of states) {
       note("windows, buckets or blocks erased", notes.delete(nameNote(state)));
+      if (state.startsWith("\u0007")) this.#world.drops.timers.delete(state.slice(1));
       const timer = state.replace(/:\d+:/, ":");
       const index = orphanedTimers.findIndex(({ key, at }) => at < NEVER && `\u0002${key}` === timer);
       if (index >= 0) orphanedTimers.splice(index, 1);

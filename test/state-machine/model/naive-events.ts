@@ -59,6 +59,8 @@ export interface Counter {
   readonly overridden?: readonly ExpiryRow[] | undefined;
   /** The statement. */
   readonly events?: readonly ListedEvent[];
+  /** The number of lines at the start of the statement that `keepEvents` has dropped. */
+  readonly dropped?: number;
 }
 
 /** The state of an ID in one counter. An ID that `once` has recorded has neither a hold nor a line. */
@@ -72,7 +74,7 @@ export function findId(counter: Counter | undefined, id: string): Id {
   return {
     isKnown: counter?.ids.includes(id) === true,
     hold: counter?.holds?.find(({ hold }) => hold?.id === id),
-    line: counter?.events?.find((event) => event.id === id),
+    line: counter?.events?.slice(counter.dropped).find((event) => event.id === id),
   };
 }
 
@@ -92,6 +94,11 @@ export function clamped(value: bigint): bigint {
 export function withoutId(counter: Counter, id: string): Counter {
   const holds = (counter.holds ?? []).filter(({ hold }) => hold?.id !== id);
   return { ...counter, ids: counter.ids.filter((one) => one !== id), holds };
+}
+
+export function withoutEvents(counter: Counter): Counter {
+  const ids = counter.ids.filter((id) => findId(counter, id).line === undefined);
+  return { ...counter, ids, dropped: counter.events?.length ?? 0 };
 }
 
 /** Appends a line to the statement of a counter that has its new value and revision. */

@@ -67,6 +67,7 @@ import {
   recordCalendar,
 } from "./naive-calendars.ts";
 import { NaiveCredits } from "./naive-credits.ts";
+import { type DropCase, fitsKeepEvents, NaiveDrops } from "./naive-drops.ts";
 import { type ErasureCase, NaiveErasure } from "./naive-erasure.ts";
 import {
   type Counter,
@@ -138,6 +139,7 @@ export type LimiterCase =
   | (typeof LIMITER_CASES)[number]
   | (typeof LEGACY_CASES)[number]
   | (typeof BLOCK_CASES | typeof RARE_BLOCK_CASES)[number]
+  | DropCase
   | ErasureCase
   | PeriodCase
   | PlanCase;
@@ -251,6 +253,7 @@ export class NaiveLimiter {
   /** When the timers of the periods that no policy has adopted are removed. */
   readonly orphanedTimers: { readonly key: string; readonly at: number }[] = [];
   readonly erasure: NaiveErasure;
+  readonly drops: NaiveDrops;
   /** Whether the rules of payload format 4 apply. */
   isLegacy = true;
   /** Whether the rules of payload format 6 apply. */
@@ -286,7 +289,9 @@ export class NaiveLimiter {
     this.#counters = counters;
     this.#reached = reached;
     const { policies, deleted, plans, notes, notices, orphanedTimers } = this;
+    this.drops = new NaiveDrops(counters, () => [...policies.values(), ...deleted.values()], reached);
     this.erasure = new NaiveErasure({
+      drops: this.drops,
       ...{ counters, policies, deleted, plans, notes, notices, orphanedTimers },
       nextSerial: () => ++this.#changes,
       retire: ({ key, from }, { settings: { unit = "day", lateMs = 0 } }) => {
@@ -311,6 +316,7 @@ export class NaiveLimiter {
       else this.notes.delete(name);
     }
     this.#now = time;
+    this.drops.runTimers(time);
     this.orphanedTimers.splice(0, NEVER, ...this.orphanedTimers.filter(({ at }) => at > time));
   }
 
@@ -657,7 +663,7 @@ export class NaiveLimiter {
       });
       return result;
     }
-    if (!isConsistent(settings)) return "POLICY_CONFLICT";
+    if (!isConsistent(settings) || !fitsKeepEvents(settings)) return "POLICY_CONFLICT";
     const shape = ({ unit, windowMs, algorithm, subjects }: PolicySettings): string =>
       `${unit} ${windowMs} ${algorithm} ${subjects}`;
     if (before === undefined ? !mayCreate : shape(before.settings) !== shape(settings))
@@ -991,6 +997,8 @@ export class NaiveLimiter {
       if (closesAt <= now) this.#reachedInEvents("checks refused by a closed period");
       if (isReopened)
         this.#reachedInEvents("checks refused by a period that closed under a shorter lateEvents");
+      if (!("policy" in limit) && id?.state === "free" && this.#counter(account.name)?.dropped)
+        return refusal("EVENT_TOO_LATE", position);
       if (closesAt <= now || isExpired) return refusal("EVENT_TOO_LATE", position);
       if (this.#refusesSubject(limit, id)) return refusal("EVENT_CONFLICT", position);
       if ((id || account.kind === "slots") && hold && holdExpiry(hold, now) <= now)

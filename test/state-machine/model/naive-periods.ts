@@ -38,6 +38,10 @@ export const EXPIRY_CASES = [
 
 export type PeriodCase = (typeof PERIOD_CASES | typeof EXPIRY_CASES)[number];
 
+/** naive-drops.ts lists these with its own cases. */
+type DroppedIdCase =
+  "events refused next to dropped events" | "events refused in an open period with dropped events";
+
 export interface NaivePeriod {
   /** The policy and the subject. */
   readonly base: string;
@@ -116,14 +120,19 @@ export class NaivePeriods {
   readonly retentions: { since: number; readonly keepMs: number; readonly lateMs: number | undefined }[] = [];
   readonly #lengthMs: number;
   readonly #counter: (key: string) => Counter | undefined;
-  readonly #note: (name: PeriodCase | PlanCase | "erased names avoided", isReached?: boolean) => void;
+  readonly #note: (
+    name: PeriodCase | PlanCase | DroppedIdCase | "erased names avoided",
+    isReached?: boolean,
+  ) => void;
   hasExpiredCounters = false;
   #removedUntil = 0;
+  /** The time to which the clock was last reset. */
+  #resetAt = NEVER;
 
   constructor(
     unit: PeriodUnit,
     counter: (key: string) => Counter | undefined,
-    note: (name: PeriodCase | PlanCase | "erased names avoided", isReached?: boolean) => void,
+    note: (name: PeriodCase | PlanCase | DroppedIdCase | "erased names avoided", isReached?: boolean) => void,
   ) {
     this.#lengthMs = LONGEST_PERIOD_MS[unit];
     this.#counter = counter;
@@ -180,6 +189,7 @@ export class NaivePeriods {
   }
 
   backdate(time: number): void {
+    this.#resetAt = time;
     this.legacyUntil = Math.min(this.legacyUntil, time);
     this.#removedUntil = Math.min(this.#removedUntil, time);
   }
@@ -294,8 +304,14 @@ export class NaivePeriods {
     );
     let found = [...covering, ...referred, ...recent].find(request.hasEvent);
     this.#note("events found through a referral", found !== undefined && referred.includes(found));
+    const mayBeDropped = !found && this.#mayBeDropped(request, own, [...covering, ...recent]);
     const moves =
-      !found && running !== undefined && referred.length === 0 && !isExpired && request.isClosed(own);
+      !mayBeDropped &&
+      !found &&
+      running !== undefined &&
+      referred.length === 0 &&
+      !isExpired &&
+      request.isClosed(own);
     if (moves) {
       const others = [...withRunning, own];
       const current = this.#periodAt({ ...request, proposal: running }, others, now);
@@ -315,10 +331,20 @@ export class NaivePeriods {
       period,
       isExpired: found
         ? isOverdue || (isExpired && !covering.includes(found))
-        : isExpired || referred.length > 0,
+        : isExpired || referred.length > 0 || mayBeDropped,
       save,
       isElsewhere: request.at !== undefined && !isExpired && !covering.includes(period),
     };
+  }
+
+  /** Only a clock reset leaves dropped events next to an open period, and events from after the reset are new. */
+  #mayBeDropped(request: PeriodRequest, own: NaivePeriod, searched: readonly NaivePeriod[]): boolean {
+    const { event, at = NEVER } = request;
+    if (event === undefined || !searched.some(({ key }) => this.#counter(key)?.dropped)) return false;
+    const isClosed = request.isClosed(own);
+    this.#note("events refused next to dropped events", isClosed);
+    this.#note("events refused in an open period with dropped events", !isClosed && at < this.#resetAt);
+    return isClosed || at < this.#resetAt;
   }
 
   #list(base: string): NaivePeriod[] {

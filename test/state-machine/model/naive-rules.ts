@@ -10,10 +10,11 @@ export function patched<Settings extends object>(settings: Settings, patch: Rule
     window: windowMs,
     expires: keepMs,
     lateEvents: lateMs,
+    keepEvents: keepEventsMs,
     blockFor: blockMs,
     ...others
   } = patch;
-  const changes = Object.entries({ unit, windowMs, keepMs, lateMs, blockMs, ...others });
+  const changes = Object.entries({ unit, windowMs, keepMs, lateMs, keepEventsMs, blockMs, ...others });
   const fields = new Map(
     [...Object.entries(settings), ...changes].filter(([, value]) => value !== undefined),
   );

@@ -15,6 +15,7 @@ import {
 import { slowCases } from "../../../support/cases.ts";
 import { expectEqual } from "../../../support/equal.ts";
 import { WIDE } from "../../generators/commands.ts";
+import { dropHistory } from "../../generators/drop-commands.ts";
 import { EVENT_IDS, eventHistory } from "../../generators/event-commands.ts";
 import { limiterHistory, usageHistory } from "../../generators/limiter-commands.ts";
 import { MemoryDisk } from "../../kits/memory-disk.ts";
@@ -43,8 +44,9 @@ function readAll(table: WorkingSet, key: string, isNewestFirst: boolean): Listed
 }
 
 function expectSameCounter(table: WorkingSet, key: string, counter: Counter, where: string): void {
-  const { value, events = [], holds = [] } = counter;
-  expectEqual([readAll(table, key, false), readAll(table, key, true)], [events, events.toReversed()], where);
+  const { value, events = [], holds = [], dropped = 0 } = counter;
+  const listed = events.slice(dropped);
+  expectEqual([readAll(table, key, false), readAll(table, key, true)], [listed, listed.toReversed()], where);
   const recorded = { count: events.length, amount: events.reduce((sum, { by }) => sum + by, 0n) };
   for (const id of EVENT_IDS) {
     const found = readStatement(table, { kind: "statement", key, id, isNewestFirst: false, limit: 1 });
@@ -54,7 +56,7 @@ function expectSameCounter(table: WorkingSet, key: string, counter: Counter, whe
       sumHolds(counter),
       recorded,
       line,
-      hold ? "held" : isKnown ? "recorded" : "free",
+      hold ? "held" : isKnown ? "recorded" : dropped > 0 ? "unknown" : "free",
     ];
     expectEqual(
       [found.row?.value, found.row?.held ?? 0n, found.recorded, found.events[0], found.state],
@@ -134,6 +136,11 @@ describe("random histories of usage events", () => {
       LIMIT_EVENT_CASES.filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
+  });
+
+  it("with keepEvents give the same statements as the reference model", () => {
+    for (let seed = 1_001; seed <= 1_000 + slowCases(20); seed++)
+      expectAgreement(seed, dropHistory(seed, 50));
   });
 
   it("with billing periods that close and expire give the same results as the reference model, even across an upgrade", () => {

@@ -16,6 +16,7 @@ import {
 import { sized, slowCases } from "../../../support/cases.ts";
 import { clawbackHistory } from "../../generators/clawback-commands.ts";
 import { SMALL, WIDE, withRetries } from "../../generators/commands.ts";
+import { dropHistory } from "../../generators/drop-commands.ts";
 import { erasureHistory, LEAVER, STAYER } from "../../generators/erasure-history.ts";
 import { jobHistory } from "../../generators/job-commands.ts";
 import { addressHistory, limiterHistory, restoreHistory } from "../../generators/limiter-commands.ts";
@@ -28,6 +29,7 @@ import { MemoryDisk } from "../../kits/memory-disk.ts";
 import { applyBoth } from "../../model/apply-both.ts";
 import { storedOrder } from "../../model/expiry-order.ts";
 import { withWorkLimits } from "../../model/expiry-trace.ts";
+import { DROP_CASES, RARE_DROP_CASES } from "../../model/naive-drops.ts";
 import { ERASURE_CASES } from "../../model/naive-erasure.ts";
 import {
   BLOCK_CASES,
@@ -121,7 +123,7 @@ function expectAgreement(
     ...history.at(-1),
     elapsed: 0,
     items: [],
-    workLimit: history.at(-1)?.workLimit && 1_000_000,
+    workLimit: history.at(-1)?.workLimit === undefined ? undefined : 1_000_000,
   };
   for (const [at, payload] of [...history, last].entries()) {
     const { outcomes, expected } = applyBoth(table, model, payload, limits);
@@ -139,6 +141,7 @@ function expectAgreement(
   const periods = [...policies.values(), ...deleted.values()].flatMap((policy) => [...policy.periods.stored]);
   const timers = [
     ...periods.map(({ sweepAt }) => sweepAt),
+    ...model.limiter.drops.timers.values().map(({ at }) => at),
     ...model.limiter.orphanedTimers.map(({ at }) => at),
   ];
   // The model does not know when a work limit reaches the offset of a reset, which decides how long it outlasts its counter.
@@ -248,6 +251,16 @@ describe("the limiter", () => {
     const results = ["erasure done", "erasure refused", "erasure active", "search for the name"];
     expect(
       [...ERASURE_CASES, ...results].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("matches the reference model when periods drop their events, before and after version 13", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(40, 300); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, dropHistory);
+    expect(
+      [...DROP_CASES, ...RARE_DROP_CASES].filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });
