@@ -8,6 +8,7 @@ import {
   type Item,
   LIMITS,
   type Operation,
+  type Payload,
   type PeriodProposal,
 } from "../../src/state-machine/index.ts";
 import { LIST_EVENTS } from "../application/job.ts";
@@ -75,14 +76,22 @@ const MONTH: PeriodProposal = {
   inferred: [],
 };
 
+type LogEnd = Readonly<Record<"index" | "chain", number>>;
+
+export function createEntry(last: LogEnd, payload: Payload): Entry {
+  const id = { index: index(last.index + 1), term: term(1) };
+  const data = new Uint8Array(encodePayload(payload));
+  const body = { kind: "command", data, crc: crc32c(data) } as const;
+  return { ...id, ...body, chain: chainHash(last.chain, id, body) };
+}
+
 export class IncrementLog {
   readonly #kind: IncrementKind;
   readonly #keys: number;
   readonly #random = new Prng(1);
   #increments = 0;
   #ids = 0;
-  #index = 0;
-  #chain = 0;
+  #last: LogEnd = { index: 0, chain: 0 };
 
   constructor(kind: IncrementKind, keys: number) {
     this.#kind = kind;
@@ -118,14 +127,12 @@ export class IncrementLog {
     // The deduplication window is full once every counter exists. From then on, each new idempotency key replaces an
     // old one, as on a node that has run for a long time.
     const elapsed = Math.ceil((LIMITS.windowMs * increments) / Math.max(this.#keys, 2 * increments));
-    const id = { index: index(++this.#index), term: term(1) };
-    const time = START_TIME + this.#index * elapsed;
+    const time = START_TIME + (this.#last.index + 1) * elapsed;
     const format = FORMATS[this.#kind];
     const head = format < 7 ? { format, elapsed, time } : { format, elapsed, time, workLimit: WORK_LIMIT };
-    const data = new Uint8Array(encodePayload({ ...head, items }));
-    const body = { kind: "command", data, crc: crc32c(data) } as const;
-    this.#chain = chainHash(this.#chain, id, body);
-    return { ...id, ...body, chain: this.#chain };
+    const entry = createEntry(this.#last, { ...head, items });
+    this.#last = entry;
+    return entry;
   }
 
   #items(): Item[] {

@@ -9,6 +9,7 @@ import { pathToFileURL } from "node:url";
 import { GCProfiler, getHeapStatistics } from "node:v8";
 import { parentPort, workerData } from "node:worker_threads";
 import type { Entry } from "../../src/raft/index.ts";
+import { offlineStateOptions } from "./state-options.ts";
 
 export interface ThreadOptions {
   /** The root of the source tree. */
@@ -85,14 +86,7 @@ const { packOutcomes, unpackOutcomes } = await load<OutcomeCodec>(`${folder}/ind
 const pack: (outcomes: readonly unknown[]) => unknown =
   unpackOutcomes.length === 1 ? packOutcomes : (outcomes) => outcomes.map(packOutcomes);
 
-const member = {
-  id: "n1",
-  incarnation: "0".repeat(32),
-  peer: "127.0.0.1:4100",
-  api: "http://127.0.0.1:4000",
-};
-const initial = { voters: [member.id], outgoing: [], learners: [], members: [member], removed: [] };
-const state = new StateDatabase({ path, clusterId: "bench", initial, walBytesMax: 16_777_216 });
+const state = new StateDatabase(offlineStateOptions(path));
 
 parentPort?.on("message", (request: ThreadRequest) => {
   if (request === "close") {

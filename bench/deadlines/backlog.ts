@@ -5,7 +5,7 @@ import type { ProcessCluster } from "../../chaos/index.ts";
 import { NodeClient, type RaftallyClient } from "../../src/client/index.ts";
 import { CHECK_SUBJECTS } from "../events/checks.ts";
 import { scrape } from "../rows/metrics.ts";
-import { HOLD_PREFIX, OLD_PLAN, SHARED_COUNTERS } from "./rows.ts";
+import { droppingKey, HOLD_PREFIX, OLD_PLAN, SHARED_COUNTERS } from "./rows.ts";
 
 export async function hasHolds(client: RaftallyClient): Promise<boolean> {
   const { counters } = await client.list({
@@ -14,6 +14,12 @@ export async function hasHolds(client: RaftallyClient): Promise<boolean> {
     consistency: "stale",
   });
   return counters.some(({ value }) => value > 0n);
+}
+
+/** True until a node has dropped the events of the data set `dropped`, and has removed their rows. */
+export async function hasEventRows(client: RaftallyClient, url: string): Promise<boolean> {
+  const { dropped } = await client.events(droppingKey(0), { limit: 0, consistency: "stale" });
+  return dropped === undefined || (await hasWork(client, url));
 }
 
 /** Also true before the deadline, so a node that has not reached it yet does not count as done. */

@@ -5,11 +5,12 @@ import type { ProcessCluster } from "../../chaos/index.ts";
 import { NodeClient } from "../../src/client/index.ts";
 import { TIMEOUT_MS } from "../events/cluster.ts";
 import { numberText } from "../report/format.ts";
-import { hasHolds, hasWork, waitUntilGone } from "./backlog.ts";
+import { scrape } from "../rows/metrics.ts";
+import { hasEventRows, hasHolds, hasWork, waitUntilGone } from "./backlog.ts";
 import type { NodeClock } from "./clock.ts";
 import { openDashboard } from "./dashboard.ts";
 import { type DataSet, takeSnapshot } from "./data-sets.ts";
-import { DEADLINE, type Fill, fillHolds } from "./rows.ts";
+import { DEADLINE, droppingKey, type Fill, fillHolds } from "./rows.ts";
 
 const BEFORE_MS = 5_000;
 
@@ -60,6 +61,17 @@ function passDeadline(run: Run): Promise<Timeline> {
     run.clock.set(DEADLINE - BEFORE_MS);
     return sleep(BEFORE_MS, instant);
   });
+}
+
+/** The note shows the progress if the backlog outlasts the timeout. */
+async function dropEvents({ cluster, clock, leaderUrl, timeoutMs }: Run): Promise<Timeline> {
+  const { count, dropped } = await cluster.client().events(droppingKey(0), { limit: 0 });
+  if (dropped !== undefined) throw new Error("the data has no events that will be dropped");
+  const instant = Date.now() + BEFORE_MS;
+  clock.set(DEADLINE - BEFORE_MS);
+  const done = await waitUntilGone(cluster, hasEventRows, { pollMs: 500, until: instant + timeoutMs });
+  const left = (await scrape(leaderUrl)).get('raftally_backlog_table_rows{kind="events"}') ?? 0;
+  return { instant, done, note: `${numberText(count)} events in each period, ${numberText(left)} rows left` };
 }
 
 async function restart(run: Run): Promise<Timeline> {
@@ -119,5 +131,6 @@ export const CASES: Readonly<Record<string, Case>> = {
   plans: { data: "plans", run: passDeadline },
   once: { data: "once", run: passDeadline },
   quotas: { data: "quotas", run: passDeadline },
+  dropped: { data: "dropped", run: dropEvents },
   restart: { data: "all", run: restart },
 };

@@ -10,11 +10,13 @@ import { startRaftally } from "../contenders/raftally-cluster.ts";
 import { poll, TIMEOUT_MS } from "../events/cluster.ts";
 import { numberText } from "../report/format.ts";
 import { NodeClock } from "./clock.ts";
+import { fillLoggedEvents } from "./logged-events.ts";
 import {
   DEADLINE,
   type Fill,
   fillCounters,
   fillCustomers,
+  fillDropping,
   fillHolds,
   fillJobs,
   fillLogins,
@@ -25,7 +27,7 @@ import {
 } from "./rows.ts";
 
 export type DataSet =
-  "counters" | "holds" | "plans" | "once" | "quotas" | "customers" | "logins" | "jobs" | "all";
+  "counters" | "holds" | "plans" | "once" | "quotas" | "dropped" | "customers" | "logins" | "jobs" | "all";
 
 const CONTENTS: Readonly<Record<DataSet, readonly Fill[]>> = {
   counters: [fillCounters],
@@ -33,12 +35,14 @@ const CONTENTS: Readonly<Record<DataSet, readonly Fill[]>> = {
   plans: [fillPlans],
   once: [fillOnce],
   quotas: [fillQuotas],
+  dropped: [fillDropping],
   customers: [fillQuotas, fillCustomers],
   logins: [fillLogins],
   jobs: [fillJobs],
   all: [fillQuotas, fillCounters, fillHolds, fillPlans, fillOnce],
 };
 
+const CLUSTER_ID = "deadlines";
 const HOUR_MS = 3_600_000;
 
 export interface Setup {
@@ -82,7 +86,7 @@ export async function withCluster<Result>(
   const world = { fsyncMs: 0, rttMs: 0 };
   const context = { directory, world, signal: new AbortController().signal, ...(source && { source }) };
   const { cluster } = await startRaftally(context, nodes, {
-    clusterId: "deadlines",
+    clusterId: CLUSTER_ID,
     launch: (id) => ({
       ...clock.launch(sourceOf(context)),
       flags: data === undefined && id === "n1" ? ["--new-cluster"] : [],
@@ -123,6 +127,8 @@ export async function prepare(setup: Setup, name: DataSet): Promise<string> {
     mkdirSync(kept, { recursive: true });
     const partial = mkdtempSync(`${target}-partial-`);
     for (const { id } of cluster.nodes) cpSync(cluster.data(id), join(partial, id), { recursive: true });
+    const directories = cluster.nodes.map(({ id }) => join(partial, id));
+    if (name === "dropped") fillLoggedEvents(directories, CLUSTER_ID, scale);
     renameSync(partial, target);
   });
   process.stderr.write(`prepared ${target} in ${numberText((performance.now() - beganMs) / 1_000)} s\n`);

@@ -2,6 +2,7 @@
 
 import { request } from "undici";
 import { BATCH_MAX } from "../../src/base/index.ts";
+import { RaftallyClient } from "../../src/client/index.ts";
 import { CHECK_POLICY, CHECK_SUBJECTS } from "../events/checks.ts";
 
 /** 1 ms after the end of a day and a month, in Unix ms. The date is fixed, so that kept data stays valid. */
@@ -91,6 +92,27 @@ function recordEvents(url: string, count: number, fields: (row: number) => objec
 export const fillQuotas: Fill = async (url, scale) => {
   await send("PUT", `${url}/v1/policies/tokens`, { max: AMPLE, per: "month", expires: EXPIRES });
   await recordEvents(url, 1_000_000 * scale, (row) => ({ subject: `customer-${row}` }));
+};
+
+export const DROPPING_SUBJECTS = 10_000;
+/** With this `keepEvents`, November 2029 drops its events 1 ms before the deadline. */
+const KEEP_EVENTS = "62d";
+
+export function droppingKey(row: number): string {
+  return `tokens:customer-${row}:2029-11`;
+}
+
+/** Creates closed periods with one event each. logged-events.ts adds the others. */
+export const fillDropping: Fill = async (url, scale) => {
+  const policy = `${url}/v1/policies/tokens`;
+  await send("PUT", policy, { max: AMPLE, per: "month" });
+  const at = "2029-11-15T00:00:00Z";
+  await recordEvents(url, Math.ceil(DROPPING_SUBJECTS * scale), (row) => ({
+    subject: `customer-${row}`,
+    at,
+  }));
+  await send("PATCH", policy, { lateEvents: "3d", keepEvents: KEEP_EVENTS });
+  await new RaftallyClient({ urls: [url] }).policies.applyExpiry("tokens");
 };
 
 /** Gives each customer ten notices. */
