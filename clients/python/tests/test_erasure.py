@@ -89,6 +89,14 @@ def test_applies_an_expiry(client: Client, name: str) -> None:
     assert counts == [1, 1, 0]
 
 
+def test_adds_up_the_periods_that_drop_their_events(node: Node) -> None:
+    script = Script(
+        respond(200, updated=0, removed=0, dropped=2, next="more"),
+        respond(200, updated=0, removed=0, dropped=3),
+    )
+    assert connect(node, script).apply_expiry("tokens") == {"updated": 0, "removed": 0, "dropped": 5}
+
+
 def test_adds_up_the_pages_of_an_expiry(node: Node) -> None:
     script = Script(respond(200, updated=1, removed=2, next="more"), respond(200, updated=3, removed=4))
     assert connect(node, script).apply_expiry("tokens") == {"updated": 4, "removed": 6}
