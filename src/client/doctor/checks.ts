@@ -4,6 +4,7 @@ import { type CallOptions, type RaftallyClient, RaftallyError } from "../index.t
 import { judgeAnonymous } from "./anonymous.ts";
 import { judgeCluster } from "./cluster.ts";
 import type { Finding } from "./finding.ts";
+import { judgeKeptEvents } from "./kept-events.ts";
 import type { NodePoll } from "./poll.ts";
 import { judgeToken } from "./token-expiry.ts";
 import { judgeWebhook } from "./webhooks.ts";
@@ -22,9 +23,10 @@ export async function runChecks(
 ): Promise<readonly Finding[]> {
   const leader = polls.find(({ status }) => status?.role === "leader");
   const client = leader && connect?.();
-  const [access, webhooks] = await Promise.all([
+  const [access, webhooks, policies] = await Promise.all([
     client?.tokens(options).catch(ignoreRefusal),
     client?.webhooks.list(options).catch(ignoreRefusal),
+    client?.policies.list(options).catch(ignoreRefusal),
   ]);
   const isRequired = polls.some(({ status }) => status?.accessRequired === true);
   const expiries = access?.tokens.flatMap(judgeToken) ?? [];
@@ -34,6 +36,7 @@ export async function runChecks(
     ...(access !== undefined && isRequired ? judgeAnonymous(access.anyone) : []),
     ...expiries,
     ...(webhooks ?? leader?.webhooks ?? []).flatMap(judgeWebhook),
+    ...judgeKeptEvents(policies ?? []),
   ];
 }
 

@@ -24,6 +24,7 @@ const SECTIONS = {
   "Full disks": "docs/operations/full-disk.md#full-disks",
   "Shrink the data directory": "docs/operations/full-disk.md#shrink-the-data-directory",
   HTTPS: "docs/operations/https.md#https",
+  "Drop old events": "docs/how-to/billing.md#drop-old-events",
   "When the receiver fails": "docs/how-to/webhooks.md#when-the-receiver-fails",
   "Rotate a token": "docs/how-to/require-tokens.md#rotate-a-token",
 } as const;
