@@ -112,14 +112,14 @@ it("tells a script that it cannot change a period", async () => {
   ]);
 });
 
-it.for(["INCR @", "INCRBY @ 5", "SET @ 1", "DEL @", "INCR seats:nobody:2030-01"])(
+it.for(["INCR @", "INCRBY @ 5", "SET @ 1", "DEL @", "INCR @~1"])(
   "refuses %s in a policy with a measure",
   async (command) => {
     const { api, send } = await start();
     await api.put("seats", { max: 10, per: "month", measure: "peak" });
-    await api.limit({ policy: "seats", subject: "acme", cost: 4 });
+    const { key } = await api.limit({ policy: "seats", subject: "acme", cost: 4 });
     const counters = await api.counters();
-    expect(await send(command.replace("@", "seats:acme:2030-01"))).toMatch(/^-POLICY_CONFLICT /);
+    expect(await send(command.replace("@", String(key)))).toMatch(/^-POLICY_CONFLICT /);
     expect(await api.counters()).toEqual(counters);
   },
 );

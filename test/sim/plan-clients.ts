@@ -4,6 +4,7 @@ import { Prng } from "../../src/base/index.ts";
 import type { Command, Operation, Outcome } from "../../src/state-machine/index.ts";
 import { ClawbackDrawer } from "../state-machine/generators/clawback-commands.ts";
 import { JOB_POLICIES, JobDrawer } from "../state-machine/generators/job-commands.ts";
+import { MeasureDrawer } from "../state-machine/generators/measure-commands.ts";
 import { PlanDrawer } from "../state-machine/generators/plan-commands.ts";
 import { RefusalDrawer } from "../state-machine/generators/refusal-commands.ts";
 import { SafeDefaultDrawer, withFlags } from "../state-machine/generators/safe-default-commands.ts";
@@ -32,6 +33,7 @@ export class PlanClients {
   readonly #webhooks: WebhookDrawer | undefined;
   readonly #refusals: RefusalDrawer | undefined;
   readonly #slips: SlipDrawer | undefined;
+  readonly #measures: MeasureDrawer | undefined;
   /** Shows that the cluster has version 12. A run lasts less than a day, so an earlier check would store the only period. */
   #hasRebilled = false;
   readonly #jobs: JobDrawer | undefined;
@@ -52,6 +54,7 @@ export class PlanClients {
       ? new RefusalDrawer(new Prng(options.prng.between(1, 1e9)))
       : undefined;
     this.#slips = options.profile.slips ? new SlipDrawer(options.prng) : undefined;
+    this.#measures = options.profile.measures ? new MeasureDrawer(options.prng) : undefined;
     this.#jobs = options.profile.jobs ? new JobDrawer(options.prng) : undefined;
     this.#missing = new Set([...this.#drawer.setup(), ...(this.#jobs ? JOB_POLICIES : [])]);
   }
@@ -85,11 +88,12 @@ export class PlanClients {
     if (this.#jobs !== undefined && this.#missing.size === 0) this.#send(this.#jobs.draw(true));
   }
 
-  #send(operation: Operation): void {
+  #send(drawn: Operation): void {
     const { limiters } = this.#options;
+    const operation = this.#measures?.adapt(drawn) ?? drawn;
     const done = (outcome?: Outcome): void => {
       if (outcome?.kind !== "done") return;
-      this.#missing.delete(operation);
+      this.#missing.delete(drawn);
       this.#drawer.credits.observe(operation, outcome);
       this.#safeDefaults?.observe(outcome);
       this.#slips?.observe(outcome);

@@ -139,6 +139,8 @@ export interface Profile {
   readonly refusals: boolean;
   /** With `limiters`: policies that get `keepEvents` while their events are redelivered. */
   readonly dropsEvents: boolean;
+  /** With `billers`, the quotas of plan-clients.ts count distinct IDs and peaks. */
+  readonly measures: boolean;
   /** With `billers`, clients retry jobs, check seats, and set stock that has holds. */
   readonly jobs: boolean;
   /** With `billers`, the webhook is added this late, and posts its backlog concurrently to a receiver that seldom fails. */
@@ -246,6 +248,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     namedPeriods: false,
     refusals: false,
     dropsEvents: false,
+    measures: false,
     jobs: false,
     webhookAfterMs: 0,
     erasures: false,
@@ -419,6 +422,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
     namedPeriods: seed > HUNTING_SEEDS && seed % 6 === 3,
     refusals: seed > HUNTING_SEEDS && seed % 6 === 1,
     dropsEvents: seed > HUNTING_SEEDS && seed % 7 === 5,
+    measures: seed > 2 * HUNTING_SEEDS && seed % 5 === 0,
     jobs: seed > HUNTING_SEEDS,
   };
 }

@@ -207,9 +207,9 @@ export class LimitsHold {
       throw new Violation("a dry run counts nothing", `entry ${index}`);
     if (outcome.replayed) count("limit checks replayed");
     if (source === "write") return;
-    if (!call.isDryRun && isAllowed(outcome))
+    if (!call.isDryRun && isAllowed(outcome) && !isKnownId(outcome))
       throw new Violation("an allowed call counts once", `a read at ${index} allowed a call`);
-    if (outcome.kind === "done")
+    if (outcome.kind === "done" && (call.isDryRun || !isAllowed(outcome)))
       count(call.isDryRun ? "dry runs of a limit check" : "limit checks refused by a read");
     this.#checkTime(call, result);
     this.#reads.push({ call, result });
@@ -231,6 +231,7 @@ export class LimitsHold {
     const checkReadsBefore = (index: number): void => {
       for (let read = reads.at(-1); read !== undefined && read.result.index < index; read = reads.at(-1)) {
         this.#checkRead(model, read.call, read.result);
+        if (!read.call.isDryRun && isKnownId(read.result.outcome)) saw?.("known IDs answered by a read");
         reads.pop();
       }
     };
@@ -322,6 +323,12 @@ function earliestTime(
 
 function isAllowed(outcome: Outcome): boolean {
   return outcome.kind === "done" && outcome.verdicts?.some(isRefusal) === false;
+}
+
+/** The comparison with the model shows whether the ID was known. */
+function isKnownId(outcome: Outcome): boolean {
+  const verdicts = outcome.kind === "done" ? outcome.verdicts : undefined;
+  return verdicts?.every(({ measure, event }) => measure === "distinct" && event?.isDuplicate) === true;
 }
 
 /** exactly-once.ts checks replays. */

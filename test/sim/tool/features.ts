@@ -81,6 +81,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   namedPeriods: { namedPeriods: false },
   refusals: { refusals: false },
   dropsEvents: { dropsEvents: false },
+  measures: { measures: false },
   jobs: { jobs: false },
   webhookAfterMs: "size",
   erasures: { erasures: false },

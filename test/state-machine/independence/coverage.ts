@@ -7,6 +7,7 @@ import {
   type Operation,
   QUERY_KINDS,
   runQuery,
+  type Verdict,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
 
@@ -27,6 +28,8 @@ const REQUIRED: readonly string[] = [
 
 export const REFUSAL_NOTICE = "notice of a refusal";
 
+export const MEASURED_USAGE: readonly string[] = ["measure distinct", "measure peak"];
+
 export class Coverage {
   readonly #seen = new Set<string>();
 
@@ -41,7 +44,7 @@ export class Coverage {
       if (one.kind === "run" || item?.kind !== "command") this.note("run");
       else if (one.outcome.replayed) this.note(`replay by ${item.command.idempotency?.kind}`);
       else if (one.outcome.kind === "refused") this.note(one.outcome.code);
-      else this.#noteOperation(item.command.operation);
+      else this.#noteOperation(item.command.operation, one.outcome.verdicts);
     }
   }
 
@@ -51,7 +54,8 @@ export class Coverage {
       this.note(REFUSAL_NOTICE);
   }
 
-  #noteOperation(operation: Operation): void {
+  #noteOperation(operation: Operation, verdicts: readonly Verdict[] = []): void {
+    for (const { measure, used } of verdicts) if (used > 0n) this.note(`measure ${measure}`);
     this.note(`operation ${operation.kind}`);
     if (operation.kind === "grant" && operation.asOf !== undefined) this.note("dated grant");
   }

@@ -20,6 +20,7 @@ import { expectEqual } from "../../support/equal.ts";
 import { item } from "../generators/commands.ts";
 import { drawDrops } from "../generators/drop-commands.ts";
 import { resolveOperation, withErasures } from "../generators/erasure-commands.ts";
+import { MEASURED_SEEDS, withMeasures } from "../generators/measure-commands.ts";
 import { drawLimits, type MixedEntry, mixedHistory } from "../generators/mixed-commands.ts";
 import { REFUSING_SEEDS, withRefusals } from "../generators/refusal-commands.ts";
 import { withSafeDefaults } from "../generators/safe-default-commands.ts";
@@ -27,7 +28,7 @@ import { withRebills } from "../generators/slip-commands.ts";
 import { checkContracts } from "../kits/contracts.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
-import { Coverage, REFUSAL_NOTICE } from "./coverage.ts";
+import { Coverage, MEASURED_USAGE, REFUSAL_NOTICE } from "./coverage.ts";
 import { counterReads, dryRuns, expiryReads, listKeys, otherReads, runScript } from "./reads.ts";
 
 const HISTORIES = 36;
@@ -103,7 +104,7 @@ function read(table: WorkingSet, query: StateQuery): unknown {
   return answer.kind === "changes" ? { ...answer, since: 0 } : answer;
 }
 
-function compare(seed: number, coverage: Coverage, hasRefusals = false): void {
+function compare(seed: number, coverage: Coverage, extend?: typeof withRefusals): void {
   const prng = new Prng(seed);
   const limits = { ...drawLimits(prng), sessionBytesMax: prng.pick([100, 1e9]) };
   // The reference is flushed after each entry, and evicts nothing.
@@ -137,7 +138,7 @@ function compare(seed: number, coverage: Coverage, hasRefusals = false): void {
   const isLater = seed > HISTORIES;
   const history = withSafeDefaults(mixedHistory(seed, reference, isLater ? 0 : prng.pick([0, 0, 8])), seed);
   const resolve = (one: Item, time = 0): Item => {
-    if (one.kind === "run" || !(isLater || hasRefusals)) return one;
+    if (one.kind === "run" || !(isLater || extend)) return one;
     const operation = resolveOperation(reference, one.command.operation, time, () => reference.subjectKeys());
     return { ...one, command: { ...one.command, operation } };
   };
@@ -145,9 +146,9 @@ function compare(seed: number, coverage: Coverage, hasRefusals = false): void {
     seed > HISTORIES + ERASING_HISTORIES
       ? withRebills(history, seed, reference)
       : withErasures(history, prng, reference);
-  const dropsEvents = !hasRefusals && seed > HISTORIES + ERASING_HISTORIES + REBILLING_HISTORIES;
+  const dropsEvents = !extend && seed > HISTORIES + ERASING_HISTORIES + REBILLING_HISTORIES;
   const entries: Iterable<MixedEntry> = dropsEvents ? drawDrops(seed, 40) : isLater ? later : history;
-  for (const { script, ...drawn } of hasRefusals ? withRefusals(entries, seed, reference) : entries) {
+  for (const { script, ...drawn } of extend?.(entries, seed, reference) ?? entries) {
     const payload = { ...drawn, items: drawn.items.map((one) => resolve(one, drawn.time)) };
     where = `seed ${seed}, entry ${at++}`;
     const commands = payload.items.flatMap((one) => (one.kind === "command" ? one.command : []));
@@ -182,6 +183,12 @@ it("random histories of all operations give the same results whenever rows are f
 
 it("refused calls store the same notices whenever rows are flushed or evicted", () => {
   const coverage = new Coverage();
-  for (const seed of REFUSING_SEEDS) compare(seed, coverage, true);
+  for (const seed of REFUSING_SEEDS) compare(seed, coverage, withRefusals);
   expect(coverage.findMissing([REFUSAL_NOTICE])).not.toContain(REFUSAL_NOTICE);
+});
+
+it("distinct IDs and peaks give the same results whenever rows are flushed or evicted", () => {
+  const coverage = new Coverage();
+  for (const seed of MEASURED_SEEDS) compare(seed, coverage, withMeasures);
+  expect(coverage.findMissing(MEASURED_USAGE).filter((name) => MEASURED_USAGE.includes(name))).toEqual([]);
 });

@@ -24,6 +24,7 @@ import { expectEqual } from "../../support/equal.ts";
 import { item } from "../generators/commands.ts";
 import { drawDrops } from "../generators/drop-commands.ts";
 import { resolveOperation, withErasures } from "../generators/erasure-commands.ts";
+import { MEASURED_SEEDS, withMeasures } from "../generators/measure-commands.ts";
 import {
   drawLimits,
   MIXED_KEYS,
@@ -36,7 +37,7 @@ import { withSafeDefaults } from "../generators/safe-default-commands.ts";
 import { withRebills } from "../generators/slip-commands.ts";
 import { MemoryDisk } from "../kits/memory-disk.ts";
 import { memorySubjectKeys } from "../kits/subject-keys.ts";
-import { Coverage, REFUSAL_NOTICE } from "./coverage.ts";
+import { Coverage, MEASURED_USAGE, REFUSAL_NOTICE } from "./coverage.ts";
 import {
   comparableAnswer,
   comparableItem,
@@ -237,7 +238,7 @@ class Pair {
 }
 
 /** Returns whether the replicas were comparable until the end. */
-function compare(seed: number, coverage: Coverage, hasRefusals = false): boolean {
+function compare(seed: number, coverage: Coverage, extend?: typeof withRefusals): boolean {
   const pair = new Pair(new Prng(seed), coverage);
   let at = 0;
   const { table } = pair.prompt;
@@ -247,7 +248,7 @@ function compare(seed: number, coverage: Coverage, hasRefusals = false): boolean
       ? withRebills(history, seed, table)
       : withErasures(history, new Prng(seed), table);
   const entries = seed > HISTORIES ? later : history;
-  for (const entry of hasRefusals ? withRefusals(entries, seed, table) : entries) {
+  for (const entry of extend?.(entries, seed, table) ?? entries) {
     pair.where = `seed ${seed}, entry ${at++}`;
     if (!pair.run(entry)) return false;
   }
@@ -270,7 +271,7 @@ it("random histories of all operations give the same results whether background 
 
 it("refused calls store the same notices whether background cleanup lags or keeps up", () => {
   const coverage = new Coverage();
-  for (const seed of REFUSING_SEEDS) compare(seed, coverage, true);
+  for (const seed of REFUSING_SEEDS) compare(seed, coverage, withRefusals);
   expect(coverage.findMissing([REFUSAL_NOTICE])).not.toContain(REFUSAL_NOTICE);
 });
 
@@ -285,4 +286,10 @@ it("periods drop their events at the same times whether background cleanup lags 
     if (isComparable) complete++;
   }
   expect(complete).toBeGreaterThan(0.75 * DROPPING_HISTORIES);
+});
+
+it("distinct IDs and peaks give the same results whether background cleanup lags or keeps up", () => {
+  const coverage = new Coverage();
+  for (const seed of MEASURED_SEEDS) compare(seed, coverage, withMeasures);
+  expect(coverage.findMissing(MEASURED_USAGE).filter((name) => MEASURED_USAGE.includes(name))).toEqual([]);
 });

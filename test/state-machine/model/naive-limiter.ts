@@ -81,6 +81,7 @@ import {
   withLine,
   withoutId,
 } from "./naive-events.ts";
+import { type Measure, type MeasureCase, measuredAmount, refuseForMeasure } from "./naive-measures.ts";
 import {
   adoptedPeriod,
   type NaivePeriod,
@@ -141,6 +142,7 @@ export type LimiterCase =
   | (typeof BLOCK_CASES | typeof RARE_BLOCK_CASES)[number]
   | DropCase
   | ErasureCase
+  | MeasureCase
   | PeriodCase
   | PlanCase;
 type LimiterOperation =
@@ -208,6 +210,7 @@ interface Opened {
   /** Set if the limit has an event and a counter. */
   readonly id?: OpenId;
   readonly isElsewhere?: boolean;
+  readonly measure?: Measure;
   savePeriods?(isCounted: boolean): void;
 }
 
@@ -407,6 +410,10 @@ export class NaiveLimiter {
   guard(key: string, write: DirectWrite, now: number): RefusalCode | undefined {
     const policy = this.#findOwner(key, now);
     const isCount = write === "increment" || write === "confirmation";
+    if (policy?.settings.measure !== undefined) {
+      this.#note("direct writes to a measure refused");
+      return "POLICY_CONFLICT";
+    }
     if (policy !== undefined && this.#isStray(policy, key) && isCount) return undefined;
     if (policy !== undefined && policy.periods.find(key) === undefined) {
       const bounds = this.#estimateBounds(policy, key);
@@ -666,7 +673,9 @@ export class NaiveLimiter {
     if (!isConsistent(settings) || !fitsKeepEvents(settings)) return "POLICY_CONFLICT";
     const shape = ({ unit, windowMs, algorithm, subjects }: PolicySettings): string =>
       `${unit} ${windowMs} ${algorithm} ${subjects}`;
-    if (before === undefined ? !mayCreate : shape(before.settings) !== shape(settings))
+    if (this.#refusesMeasure(operation, settings)) return "POLICY_CONFLICT";
+    const isAllowed = mayCreate || (operation.adopts && settings.measure !== undefined);
+    if (before === undefined ? !isAllowed : shape(before.settings) !== shape(settings))
       return "POLICY_CONFLICT";
     const deleted = this.deleted.get(`${name} ${settings.unit}`);
     if (
@@ -700,6 +709,20 @@ export class NaiveLimiter {
     this.#recordMax(policy, undefined, settings.max, this.#now);
     if (this.hasSafeDefaults && (settings.keepMs ?? NEVER) > keepMs) this.#extendExpiries(name, policy);
     return result;
+  }
+
+  /** A measure never changes, and counts only in the counters that it has written itself. */
+  #refusesMeasure({ name, adopts, mayCreate }: PutPolicy, { unit, measure }: PolicySettings): boolean {
+    const live = this.policies.get(name);
+    if (live !== undefined) {
+      this.#note("changes of a measure refused", live.settings.measure !== measure);
+      return live.settings.measure !== measure;
+    }
+    const deleted = this.deleted.get(`${name} ${unit}`);
+    const continues = deleted !== undefined && (adopts || deleted.periods.hasExpiredCounters);
+    const isRefused = continues ? deleted.settings.measure !== measure : measure !== undefined && !mayCreate;
+    this.#note("adoptions by a measure refused", isRefused);
+    return isRefused;
   }
 
   /** Visits all periods at once, in the order of their rows, so a history must not give a policy more than 500 rows. */
@@ -758,6 +781,7 @@ export class NaiveLimiter {
       },
       counter: this.#counter.bind(this),
       note: this.#note.bind(this),
+      hasMeasure: () => settings.measure !== undefined,
       hasSafeDefaults: () => this.hasSafeDefaults,
       takesExpiredGrants: () => this.hasBillingRecord,
       endsSpillsAtClosing: () => this.hasBillingRecord,
@@ -936,6 +960,10 @@ export class NaiveLimiter {
     for (const [position, limit] of limits.entries()) {
       const opened = this.#open(limit, isDryRun);
       if (typeof opened === "string") return refusal(opened, position);
+      const misfit = refuseForMeasure(opened.measure, check, limit);
+      this.#note("checks that a measure cannot take", misfit === "POLICY_CONFLICT");
+      this.#note("amounts or labels that a measure cannot take", misfit === "EVENT_CONFLICT");
+      if (misfit !== undefined) return refusal(misfit, position);
       const { kind, name, payer = name } = opened.account;
       if (kind === "slots" && limit.cost < 0n) return refusal("INVALID_BODY", position);
       if (charges.some(({ account }) => account.name === name || account.payer === payer))
@@ -1119,7 +1147,11 @@ export class NaiveLimiter {
     const { account, id, closesAt } = charge;
     if (id === undefined || id.state === "free") return this.#verdict(charge, account, 0);
     this.#reachedInEvents(`checks that were duplicates${closesAt <= this.#now ? " in a closed period" : ""}`);
-    const original = hold === undefined && id.line !== undefined ? account.showing?.(id.line) : undefined;
+    const isUser = charge.measure === "distinct";
+    this.#note("known IDs allowed", isUser);
+    this.#note("known IDs allowed above the limit", isUser && account.usedAt(this.#now) > account.capacity);
+    const original =
+      hold === undefined && id.line !== undefined && !isUser ? account.showing?.(id.line) : undefined;
     return { ...this.#verdict(charge, original ?? account, 0), event: duplicate(id, id.at) };
   }
 
@@ -1146,7 +1178,7 @@ export class NaiveLimiter {
       this.#note("holds that last for their window", end !== undefined);
       const booking = end === undefined ? check : { ...check, hold: { at: end } };
       if (id !== undefined) return { charge, wait, ...this.#book(charge, id, booking) };
-      return { charge, wait, after: limit.cost === 0n ? account : account.charge(limit.cost) };
+      return { charge, wait, after: limit.cost === 0n ? account : account.charge(findAmount(charge)) };
     });
     const isAllowed = steps.every(({ charge, wait }) => wait === 0 || !charge.isEnforced);
     for (const [position, step] of isAllowed ? steps.entries() : []) {
@@ -1185,6 +1217,7 @@ export class NaiveLimiter {
       this.#note("seats taken", isAllowed && this.#isSeat(check.hold));
       this.#note("costs that can never fit", wait === undefined);
       this.#note("refunds", isAllowed && limit.cost < 0n && before.usedAt(now) > 0n);
+      if (isAllowed && limit.cost > 0n) this.#noteMeasured(charge, by);
       this.#note("resets of a subject", check.resets === true);
       if (check.isUsage && wait !== 0) this.#reachedInEvents("usage above the limit");
       return {
@@ -1200,6 +1233,14 @@ export class NaiveLimiter {
     if (!isDryRun) this.#unsettled.created.push(...created);
     this.#unsettled.direct.push(...direct);
     return { kind: "done", results, verdicts, time: now, replayed: false };
+  }
+
+  #noteMeasured({ measure, account, isEnforced }: Charge, by: bigint): void {
+    this.#note("new IDs counted", measure === "distinct");
+    if (measure !== "peak") return;
+    this.#note(by > 0n ? "readings that raised the peak" : "readings below the peak");
+    const isAbove = account.usedAt(this.#now) > account.capacity + (account.extraAt?.(this.#now) ?? 0n);
+    this.#note("readings allowed above a lowered limit", isEnforced && isAbove && by === 0n);
   }
 
   /** A fixed window keeps the cost of a job's earlier attempts, and holds only that of the latest. */
@@ -1236,7 +1277,7 @@ export class NaiveLimiter {
 
   /** Reserves or records an event, in place of the hold that its ID has. Only usage can take a counter below 0. */
   #book(
-    { account, limit: { cost, label }, closesAt }: Charge,
+    { account, limit: { cost, label }, closesAt, measure }: Charge,
     { name: id, state, hold: old, at }: OpenId,
     { hold, isUsage }: CheckLimits,
   ): { readonly after: Account; readonly event: NonNullable<Verdict["event"]> } {
@@ -1244,10 +1285,11 @@ export class NaiveLimiter {
     const reserved = old?.hold?.by;
     const value = (account.value ?? 0n) - (reserved ?? 0n);
     const held = (account.held ?? 0n) - (reserved ?? 0n);
+    const amount = measuredAmount(measure, account, cost);
     const by =
       isUsage && account.kind === "a period"
-        ? cost
-        : most(cost, -this.#refundable(value + (account.usedElsewhere ?? 0n), held));
+        ? amount
+        : most(amount, -this.#refundable(value + (account.usedElsewhere ?? 0n), held));
     const wanted = hold && holdExpiry(hold, time);
     const edit: Edit = (counter) => {
       if (wanted === undefined) {
@@ -1279,7 +1321,7 @@ export class NaiveLimiter {
     return { after, event: { isHeld: hold !== undefined, isDuplicate: false, by, at } };
   }
 
-  #verdict({ isEnforced, block }: Charge, account: Account, wait: number | undefined): Verdict {
+  #verdict({ isEnforced, block, measure }: Charge, account: Account, wait: number | undefined): Verdict {
     const { capacity, denominator, windowMs, resetAt, value, name, held = 0n, slot } = account;
     const extra = account.extraAt?.(this.#now) ?? 0n;
     return {
@@ -1294,6 +1336,7 @@ export class NaiveLimiter {
       ...heldField(held),
       ...(extra !== 0n && { extra: clamped(extra) }),
       ...(slot && { slot }),
+      ...(measure && { measure }),
       ...(isEnforced &&
         block &&
         block.until > this.#now && {
@@ -1389,6 +1432,7 @@ export class NaiveLimiter {
       hasSubscriptions: this.hasSubscriptions,
       proposal,
       running,
+      search: settings.measure === undefined ? "near" : limit.cost < 0n ? "covering" : "own",
       trialEnd: this.#findTrialEnd(limit.policy, subject, settings),
       isRetired: (key) => this.#read(`retired ${key}`) !== undefined,
       isStray: (key) => this.#isStray(policy, key),
@@ -1414,6 +1458,7 @@ export class NaiveLimiter {
       }),
       isExpired: placed.isExpired,
       isElsewhere: placed.isElsewhere,
+      measure: settings.measure,
       savePeriods: placed.save,
     };
   }
@@ -1751,15 +1796,18 @@ function isRepeat(id: OpenId | undefined, hold: Expiry | undefined): boolean {
   return id?.state === "recorded" || (id?.state === "held" && hold !== undefined);
 }
 
-function waitMs(
-  { account, limit: { cost, at }, id }: Charge,
-  { hold }: CheckLimits,
-  now: number,
-): number | undefined {
+function findAmount({ measure, account, limit }: Charge): bigint {
+  return measuredAmount(measure, account, limit.cost);
+}
+
+function waitMs(charge: Charge, { hold }: CheckLimits, now: number): number | undefined {
+  const { account, limit, id, measure } = charge;
+  const { cost, at } = limit;
   const fits = (time: number, amount: bigint = cost): boolean =>
     account.usedAt(time) <=
     (account.capacity + (account.extraAt?.(time) ?? 0n) - amount) * account.denominator;
-  const [beyond, settles] = [cost - (id?.hold?.hold?.by ?? 0n), id?.state === "held"];
+  const [beyond, settles] = [findAmount(charge) - (id?.hold?.hold?.by ?? 0n), id?.state === "held"];
+  if (measure === "peak" && beyond === 0n) return 0;
   if (cost < 0n || (settles && beyond <= 0n) || fits(now, beyond) || account.fitsLate?.(beyond)) return 0;
   // An event stays in the period of its timestamp or its hold.
   const time =

@@ -5,6 +5,7 @@
  */
 
 import type { NamedPeriod } from "../../../src/state-machine/features/billing/named-periods.ts";
+import type { MeasureCase } from "./naive-measures.ts";
 import { LONGEST_PERIOD_MS, type PeriodProposal, type PeriodUnit } from "../../../src/state-machine/index.ts";
 import { type Era, findCalendarPeriod } from "./naive-calendars.ts";
 import type { Counter } from "./naive-events.ts";
@@ -90,6 +91,8 @@ export interface PeriodRequest {
   readonly hasSubscriptions: boolean;
   readonly proposal: PeriodProposal;
   readonly running: PeriodProposal | undefined;
+  /** Where an event's ID is searched. Only `near` lets `running` move the event. */
+  readonly search: "near" | "covering" | "own";
   /** The start of a scheduled new period with another anchor, if a month may last until then. */
   readonly trialEnd: number | undefined;
   /** Whether an erased period had this key. */
@@ -121,7 +124,7 @@ export class NaivePeriods {
   readonly #lengthMs: number;
   readonly #counter: (key: string) => Counter | undefined;
   readonly #note: (
-    name: PeriodCase | PlanCase | DroppedIdCase | "erased names avoided",
+    name: PeriodCase | PlanCase | DroppedIdCase | MeasureCase | "erased names avoided",
     isReached?: boolean,
   ) => void;
   hasExpiredCounters = false;
@@ -132,7 +135,10 @@ export class NaivePeriods {
   constructor(
     unit: PeriodUnit,
     counter: (key: string) => Counter | undefined,
-    note: (name: PeriodCase | PlanCase | DroppedIdCase | "erased names avoided", isReached?: boolean) => void,
+    note: (
+      name: PeriodCase | PlanCase | DroppedIdCase | MeasureCase | "erased names avoided",
+      isReached?: boolean,
+    ) => void,
   ) {
     this.#lengthMs = LONGEST_PERIOD_MS[unit];
     this.#counter = counter;
@@ -302,12 +308,17 @@ export class NaivePeriods {
     const referred = [...(hasLostIds ? [] : covering), ...neighbours].flatMap(
       ({ referrals }) => referrals.get(event ?? "") ?? [],
     );
-    let found = [...covering, ...referred, ...recent].find(request.hasEvent);
+    const searched = { near: [...covering, ...referred, ...recent], covering, own: [own] }[request.search];
+    let found = searched.find(request.hasEvent);
+    this.#note("IDs of another period counted again", !found && recent.some(request.hasEvent));
     this.#note("events found through a referral", found !== undefined && referred.includes(found));
-    const mayBeDropped = !found && this.#mayBeDropped(request, own, [...covering, ...recent]);
+    const mayBeDropped =
+      !found &&
+      this.#mayBeDropped(request, own, request.search === "near" ? [...covering, ...recent] : searched);
     const moves =
       !mayBeDropped &&
       !found &&
+      request.search === "near" &&
       running !== undefined &&
       referred.length === 0 &&
       !isExpired &&

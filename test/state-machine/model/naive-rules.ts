@@ -33,11 +33,12 @@ export function isConsistent({
   notifyAt,
   windowMs,
   blockMs,
+  measure,
 }: PolicySettings): boolean {
   if (blockMs !== undefined && windowMs === undefined) return false;
   if (burst !== undefined && algorithm !== "bucket") return false;
   if (anchor !== undefined && !["week", "month", "year"].includes(unit ?? "")) return false;
-  if (unit === undefined) return (zone ?? keepMs ?? lateMs ?? notifyAt) === undefined;
+  if (unit === undefined) return (zone ?? keepMs ?? lateMs ?? notifyAt ?? measure) === undefined;
   return keepMs === undefined || keepMs > (lateMs ?? 0);
 }
 

@@ -20,6 +20,7 @@ import { dropHistory } from "../../generators/drop-commands.ts";
 import { erasureHistory, LEAVER, STAYER } from "../../generators/erasure-history.ts";
 import { jobHistory } from "../../generators/job-commands.ts";
 import { addressHistory, limiterHistory, restoreHistory } from "../../generators/limiter-commands.ts";
+import { measureHistory } from "../../generators/measure-commands.ts";
 import { DIRECT_SUBJECT, planHistory, SUBJECTS } from "../../generators/plan-commands.ts";
 import { refusalHistory } from "../../generators/refusal-commands.ts";
 import { safeDefaultHistory } from "../../generators/safe-default-commands.ts";
@@ -38,6 +39,7 @@ import {
   RARE_BLOCK_CASES,
   RESTORE_CASES,
 } from "../../model/naive-limiter.ts";
+import { MEASURE_CASES, RARE_MEASURE_CASES } from "../../model/naive-measures.ts";
 import { bareOutcomes, NaiveModel } from "../../model/naive-model.ts";
 import {
   ASSIGNMENT_CASES,
@@ -335,6 +337,16 @@ describe("the limiter", () => {
       expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, refusalHistory);
     expect(
       [...REFUSAL_CASES, ...RARE_REFUSAL_CASES].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("matches the reference model with distinct IDs and peaks, in logs of version 12 that continue in version 13", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(50, 300); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, measureHistory);
+    expect(
+      [...MEASURE_CASES, ...RARE_MEASURE_CASES].filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });
