@@ -59,7 +59,7 @@ describe("the field measure", () => {
     ["sum", "peak"],
     ["peak", "distinct"],
     ["distinct", undefined],
-  ])("cannot change from %s to %s through an adoption", async ([before, measure], context) => {
+  ])("cannot change through an adoption from %s to %s", async ([before, measure], context) => {
     const { api, visit } = await start(context, before);
     await visit("ada");
     await api.ok("DELETE", "/v1/policies/tokens");
@@ -70,7 +70,7 @@ describe("the field measure", () => {
   });
 
   it.for(MEASURES)(
-    "keeps %s from adopting counters that no such policy has written",
+    "forbids adopting counters that no policy with %s has written",
     async (measure, context) => {
       const { api } = await start(context, undefined);
       await api.increment("old:acme", { per: "month", by: 40 });
@@ -364,6 +364,40 @@ describe.for(MEASURES)("a policy with the measure %s", (measure) => {
       expect(await api.get(SUBJECT)).toMatchObject({ used: 9, remaining: 1 });
     },
   );
+
+  it("returns no credit that another usage row has spent for a refund", async (context) => {
+    const { api, rows } = await start(context, measure);
+    await api.put("tokens/subjects/acme/grants/g", { amount: 2 });
+    await api.passTo("2030-01-28T10:02:00Z");
+    await use(api, 12);
+    await subscribeLate(api, "2030-01-28T10:05:00Z");
+    await api.put("tokens/subjects/acme", { max: 20 });
+    await api.passTo("2030-01-28T11:00:00Z");
+    await use(api, 1);
+    await api.record("refund", -1);
+    expect(await rows()).toMatchObject([{ granted: 2 }, { used: 0 }]);
+  });
+
+  it("bills a period again after a mistaken max, and after a void with rebill", async (context) => {
+    const { api, rows } = await start(context, measure, { max: 100 });
+    await use(api, 5);
+    await api.passTo("2030-01-11T00:00:00Z");
+    await api.patch("tokens", { max: 2 });
+    await api.passTo("2030-01-12T00:00:00Z");
+    await api.put("tokens/subjects/acme/grants/g", { amount: 1 });
+    await api.ok("POST", `${SUBJECT}/rebill?force=true`);
+    expect(await rows()).toMatchObject([{ included: 2, granted: 1, overage: 2 }]);
+    await api.ok("DELETE", `${SUBJECT}/grants/g?rebill=true`);
+    expect(await rows()).toMatchObject([{ included: 2, granted: 0, overage: 3 }]);
+  });
+
+  it("stores a notice of the first refusal, with the amount that the call would have added", async (context) => {
+    const { api, visit } = await start(context, measure, { notifyAt: [200] });
+    await use(api, 2);
+    await visit("cy", { cost: measure === "peak" ? 3 : 1 });
+    const notices = [{ kind: "refused", used: 2, cost: 1, remaining: 0 }];
+    expect(await api.get("/v1/notices")).toMatchObject({ notices });
+  });
 
   it("applies a refund once, although a late webhook has given its timestamp to the next period", async (context) => {
     const { api, rows } = await start(context, measure);
