@@ -228,12 +228,13 @@ describe("a refusal stores no notice", () => {
 });
 
 describe("after a late webhook has carried usage into a period without a counter", () => {
-  async function subscribeLate(used: number): Promise<CreditBench> {
+  async function subscribeLate(used: number, reserved?: number): Promise<CreditBench> {
     const api = await CreditBench.start({ max: 1_000, notifyAt: [50], lateEvents: "3d", expires: "100d" });
     const anchor = new Date(api.service.time - 60_000);
     await api.ok("PUT", "/v1/plans/small", { limits: { tokens: { max: 100 } } });
     await api.record("early", 1, { at: "2030-01-02T00:00:00Z" });
     await api.record("spilled", used);
+    if (reserved !== undefined) await api.reserve("job", reserved);
     api.service.time += 1_000;
     await api.ok("PATCH", "/v1/subjects/acme", { plan: "small", anchor, asOf: anchor, newPeriod: true });
     return api;
@@ -263,8 +264,8 @@ describe("after a late webhook has carried usage into a period without a counter
   });
 
   it("a refusal does not repeat a threshold that the earlier fragment has reported", async () => {
-    const api = await subscribeLate(10);
-    await api.record("late", 60, { at: new Date(api.service.time - 30_000) });
+    const api = await subscribeLate(10, 60);
+    await api.record("job", 60);
     await expectRefusal(api.check(40));
     expect(await readNotices(api)).toMatchObject([{ percent: 50 }, { kind: "refused" }]);
   });

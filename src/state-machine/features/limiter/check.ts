@@ -241,8 +241,7 @@ function count(
 function reportRefusals(parts: readonly Part[], changed: Change[]): void {
   for (const part of parts) {
     const { charge, amount, wait } = part;
-    // A grant or a new period begins with a check that costs 0, which is not a call of the subject.
-    if (wait === 0 || !charge.isEnforced || amount === undefined || charge.limit.cost === 0n) continue;
+    if (wait === 0 || !charge.isEnforced || amount === undefined) continue;
     const notices = charge.meter.reportRefusal?.(part, amount);
     if (notices !== undefined) changed.push(notices);
   }

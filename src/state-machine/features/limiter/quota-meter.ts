@@ -141,6 +141,7 @@ export class QuotaMeter extends CounterMeter {
       return undefined;
     const cost = amount + (event?.hold?.hold?.by ?? 0n);
     const left = this.#leftWithoutHolds;
+    // This includes the checks that cost 0, with which a grant or a new period begins.
     const isTemporary = cost <= left;
     // A call that exceeds the whole limit is itself at fault, and smaller calls still pass.
     const isOversized = left > 0n && cost > left + this.used - this.held;
