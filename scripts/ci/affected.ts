@@ -63,6 +63,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
       "fuzz/*",
       "store/differential*",
       "e2e/limits",
+      "e2e/measures",
       "e2e/clock-reset",
       ...UPGRADES,
     ],
