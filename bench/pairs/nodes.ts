@@ -4,10 +4,8 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { LOADS, type Load, type LoadName } from "./loads.ts";
-import { type CpuTimes, NODE_COLUMNS, Side } from "./side.ts";
-import { type Costs, type Pair, type Slice, swap } from "./slices.ts";
-
-const SLICE_MS = 500;
+import { Side } from "./side.ts";
+import { type Pair, SLICE_MS, type Slice, subtractCosts, swap } from "./slices.ts";
 
 export interface NodePair {
   readonly name: LoadName;
@@ -16,10 +14,6 @@ export interface NodePair {
   readonly directory: string;
   readonly seconds: number;
   readonly signal: AbortSignal;
-}
-
-function subtract(after: CpuTimes, before: CpuTimes): Costs {
-  return Object.fromEntries(NODE_COLUMNS.map((column) => [column, after[column] - before[column]]));
 }
 
 /** The sides take turns at going first in a round. */
@@ -33,7 +27,7 @@ async function runSlice(sides: Pair<Side>, { callers, roundMs, weight = 1 }: Loa
     ]);
   return {
     operations: rounds * callers * weight,
-    costs: [subtract(sides[0].cpuTimes(), before[0]), subtract(sides[1].cpuTimes(), before[1])],
+    costs: [subtractCosts(sides[0].cpuTimes(), before[0]), subtractCosts(sides[1].cpuTimes(), before[1])],
   };
 }
 

@@ -11,11 +11,13 @@ import { markDigits } from "../load/http-work.ts";
 import type { StartContext } from "../types.ts";
 import { LOADS, type LoadName, type PairJob } from "./loads.ts";
 
+export const THREAD_COLUMNS = ["HTTP thread, µs", "apply thread, µs", "whole node, µs"] as const;
 export const NODE_COLUMNS = ["HTTP thread, µs", "apply thread, µs", "client, µs", "whole node, µs"] as const;
 
 const BATCH_KEYS = 1_000;
 
-export type CpuTimes = Readonly<Record<(typeof NODE_COLUMNS)[number], number>>;
+export type NodeTimes = Readonly<Record<(typeof THREAD_COLUMNS)[number], number>>;
+type CpuTimes = Readonly<Record<(typeof NODE_COLUMNS)[number], number>>;
 
 /** The CPU time of each live thread, in µs. Unlike `stat`, `schedstat` is not rounded to ticks. */
 export function readThreads(pid: number | undefined): { readonly name: string; readonly us: number }[] {
@@ -32,6 +34,16 @@ export function readThreads(pid: number | undefined): { readonly name: string; r
 
 export function sumThreads(threads: ReturnType<typeof readThreads>, namePart: string = ""): number {
   return threads.reduce((sum, { name, us }) => (name.includes(namePart) ? sum + us : sum), 0);
+}
+
+/** The CPU time of a single node since its start. */
+export function readNodeTimes({ cluster }: Raftally): NodeTimes {
+  const threads = readThreads(cluster.pid("n1"));
+  return {
+    "HTTP thread, µs": sumThreads(threads, "-http"),
+    "apply thread, µs": sumThreads(threads, "-state"),
+    "whole node, µs": sumThreads(threads),
+  };
 }
 
 export class Side {
@@ -72,14 +84,7 @@ export class Side {
 
   /** The CPU time since the start. */
   cpuTimes(): CpuTimes {
-    const node = readThreads(this.#raftally.cluster.pid("n1"));
-    const application = readThreads(this.#application.pid);
-    return {
-      "HTTP thread, µs": sumThreads(node, "-http"),
-      "apply thread, µs": sumThreads(node, "-state"),
-      "client, µs": sumThreads(application),
-      "whole node, µs": sumThreads(node),
-    };
+    return { ...readNodeTimes(this.#raftally), "client, µs": sumThreads(readThreads(this.#application.pid)) };
   }
 
   /** @throws {Error} if the counters do not add up to the acknowledged operations. */

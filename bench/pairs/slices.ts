@@ -1,10 +1,13 @@
 /**
- * Compares two commits by *slices*: short stretches in which both do the same work. A disturbance of the machine then hits both
+ * Compares two sides by *slices*: short stretches in which both do the same work. A disturbance of the machine then hits both
  * sides, or only a few slices, which the median ignores.
  */
 
 import { numberText } from "../report/format.ts";
 import { median } from "../rows/numbers.ts";
+
+/** The length of a slice in which nodes are loaded. */
+export const SLICE_MS = 500;
 
 export type Pair<T> = readonly [baseline: T, other: T];
 
@@ -22,6 +25,12 @@ export interface Comparison {
   readonly other: number;
   /** The median of the slices' ratios. It is steadier than the ratio of the sums, but misses rare work, such as a full collection. */
   readonly median: number;
+}
+
+export function subtractCosts(after: Costs, before: Costs): Costs {
+  return Object.fromEntries(
+    Object.entries(after).map(([column, cost]) => [column, cost - (before[column] ?? 0)]),
+  );
 }
 
 export function compareSlices(slices: readonly Slice[], column: string): Comparison {
