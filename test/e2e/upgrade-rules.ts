@@ -1,5 +1,6 @@
 /** Requests that meet the rules of cluster versions 11 to 13, and the result of each before and after the cluster has version 13. */
 
+import { expect } from "vitest";
 import { send, succeed } from "./every-feature.ts";
 
 const DAY_MS = 86_400_000;
@@ -9,9 +10,11 @@ type Request = readonly [route: string, body?: object];
 
 interface Rule {
   readonly name: string;
-  /** All but the last request must succeed. */
+  /** All but the last request must succeed, unless one gets `UPGRADE_PENDING`, which is then the result. */
   readonly requests: (subject: string) => readonly Request[];
-  /** The last request's error code, or `ok`. */
+  /** Describes the last response if it is no error. */
+  readonly summarize: (body: Readonly<Record<string, unknown>>, subject: string) => string;
+  /** The last request's error code, or its summary. */
   readonly mixed: string;
   readonly after: string;
 }
@@ -32,8 +35,32 @@ const grant = (subject: string, more: object): Request => [
 const increment = (key: string, by: number): Request => [`POST /v1/counters/${key}/increment`, { by }];
 const periodKey = (subject: string): string => `quota:${subject}:${new Date().getUTCFullYear()}`;
 
-function rule(name: string, mixed: string, after: string, requests: Rule["requests"]): Rule {
-  return { name, mixed, after, requests };
+/** The subject has a policy with its own name. */
+const putOwnPolicy = (subject: string, more: object): Request => [
+  `PUT /v1/policies/${subject}`,
+  { max: 2, per: "year", ...more },
+];
+const checkOwnPolicy = (subject: string, more: object): Request => [
+  "POST /v1/limit",
+  { policy: subject, subject, ...more },
+];
+
+const summarizeCheck: Rule["summarize"] = ({ allowed, used }) =>
+  `${allowed ? "allowed" : "refused"} at ${used}`;
+const summarizeNotices: Rule["summarize"] = ({ notices }, subject) =>
+  (notices as readonly { subject: string; kind: string }[])
+    .filter((notice) => notice.subject === subject)
+    .map(({ kind }) => kind)
+    .join(", ");
+
+function rule(
+  name: string,
+  mixed: string,
+  after: string,
+  requests: Rule["requests"],
+  summarize: Rule["summarize"] = () => "ok",
+): Rule {
+  return { name, mixed, after, requests, summarize };
 }
 
 export const RULES: readonly Rule[] = [
@@ -171,6 +198,64 @@ export const RULES: readonly Rule[] = [
     [`DELETE /v1/policies/${s}`],
     [`PUT /v1/policies/${s}/subjects/${s}`, { max: 5, deletedPer: "month" }],
   ]),
+  rule(
+    "a known ID at the cap",
+    "UPGRADE_PENDING",
+    "allowed at 2",
+    (s) => [
+      putOwnPolicy(s, { measure: "distinct" }),
+      ...["ada", "bob", "eve", "ada"].map((event) => checkOwnPolicy(s, { event })),
+    ],
+    summarizeCheck,
+  ),
+  rule(
+    "a reading below the peak",
+    "UPGRADE_PENDING",
+    "allowed at 8",
+    (s) => [
+      putOwnPolicy(s, { max: 10, measure: "peak" }),
+      ...[5, 8, 6].map((cost) => checkOwnPolicy(s, { cost })),
+    ],
+    summarizeCheck,
+  ),
+  rule("a new policy with keepEvents", "UPGRADE_PENDING", "ok", (s) => [
+    putOwnPolicy(s, { lateEvents: "1d", keepEvents: "600d" }),
+  ]),
+  rule(
+    "keepEvents for a stored period",
+    "UPGRADE_PENDING",
+    "1 dropped",
+    (s) => [
+      putOwnPolicy(s, { per: "day" }),
+      usage(s, { policy: s, at: inDays(-9) }),
+      [`PATCH /v1/policies/${s}`, { lateEvents: "1d", keepEvents: "5d" }],
+      [`POST /v1/policies/${s}/apply-expiry`],
+    ],
+    ({ dropped }) => `${dropped} dropped`,
+  ),
+  rule(
+    "a shortened expiry without keepEvents",
+    "1 removed",
+    "1 removed",
+    (s) => [
+      putOwnPolicy(s, { per: "day" }),
+      usage(s, { policy: s, at: inDays(-9) }),
+      [`PATCH /v1/policies/${s}`, { expires: "3d" }],
+      [`POST /v1/policies/${s}/apply-expiry`],
+    ],
+    ({ removed }) => `${removed} removed`,
+  ),
+  rule(
+    "the notice of a refusal",
+    "threshold",
+    "threshold, refused",
+    (s) => [
+      putOwnPolicy(s, { notifyAt: [100] }),
+      ...[2, 1, 1].map((cost) => checkOwnPolicy(s, { cost })),
+      ["GET /v1/notices?limit=1000"],
+    ],
+    summarizeNotices,
+  ),
 ];
 
 export async function createPolicies(url: string): Promise<void> {
@@ -180,15 +265,22 @@ export async function createPolicies(url: string): Promise<void> {
   await succeed(url, "PUT /v1/plans/pro", { limits: { quota: { max: 200 } } });
 }
 
+async function tryRule(url: string, { requests, summarize }: Rule, subject: string): Promise<string> {
+  const all = requests(subject);
+  for (const [route, body] of all.slice(0, -1)) {
+    const { status, text } = await send(url, route, body);
+    if (JSON.parse(text).code === "UPGRADE_PENDING") return "UPGRADE_PENDING";
+    expect(status, `${route}: ${text}`).toBe(200);
+  }
+  const [route = "", body] = all.at(-1) ?? [];
+  const { status, text } = await send(url, route, body);
+  return status === 200 ? summarize(JSON.parse(text), subject) : JSON.parse(text).code;
+}
+
 /** Returns the name and the result of each rule. Each `round` has its own subjects. */
 export async function tryRules(url: string, round: string): Promise<readonly (readonly string[])[]> {
   const results: string[][] = [];
-  for (const [at, { name, requests }] of RULES.entries()) {
-    const all = requests(`${round}-${at}`);
-    for (const request of all.slice(0, -1)) await succeed(url, ...request);
-    const [route = "", body] = all.at(-1) ?? [];
-    const { status, text } = await send(url, route, body);
-    results.push([name, status === 200 ? "ok" : JSON.parse(text).code]);
-  }
+  for (const [at, one] of RULES.entries())
+    results.push([one.name, await tryRule(url, one, `${round}-${at}`)]);
   return results;
 }
