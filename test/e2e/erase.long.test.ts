@@ -27,6 +27,7 @@ import {
   succeed,
   useBilling,
   useLimits,
+  useMeasures,
   useOldRules,
 } from "./every-feature.ts";
 import {
@@ -260,11 +261,11 @@ it(
     for (const customer of [SHORT, LONGER]) await useOldRules(url, customer);
     await retireRules(url, [SHORT, LONGER]);
     for (const customer of [SHORT, LONGER])
-      for (const use of [useLimits, useBilling]) await use(url, customer);
+      for (const use of [useLimits, useBilling, useMeasures]) await use(url, customer);
     // The session of this client remembers its last response.
     await cluster.client().limit({ policy: "api", subject: LONGER.subject, cost: 0 });
     await until(() => receiver.fields("period.closed", "subject").length >= 2, "both periods are delivered");
-    const kinds = ["event", "label", "grant", "slot", "seat", "once", "hold"];
+    const kinds = ["event", "label", "grant", "slot", "seat", "once", "hold", "user", "reading"];
     const traces = [LONGER.subject, "db8%3Abbbb", ...kinds.map((kind) => `${LONGER.tag}-${kind}`)];
     expect((await searchBackup(cluster, traces)).found).toEqual(traces);
 
@@ -272,6 +273,7 @@ it(
     await expectErasure(cluster, SHORT, LONGER, () => killLeaderDuringErasure(cluster, SHORT));
     await useLimits(url, SHORT);
     await useBilling(url, SHORT, true);
+    await useMeasures(url, SHORT);
     await succeed(url, "POST /v1/usage", { policy: "closing", subject: SHORT.subject, event: "again" });
     await expectErasure(cluster, LONGER, { ...SHORT, hasReturned: true });
 

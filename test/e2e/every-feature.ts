@@ -22,6 +22,11 @@ const POLICIES: Readonly<Record<string, object>> = {
   deleted: MONTH,
   replaced: MONTH,
 };
+/** These need cluster version 13. */
+const MEASURED_POLICIES: Readonly<Record<string, object>> = {
+  users: { ...MONTH, max: 2, measure: "distinct", notifyAt: [100] },
+  seats: { ...MONTH, measure: "peak", lateEvents: "1d", keepEvents: "60d" },
+};
 /** An erasure lists 200 counters in each pass, so it needs more than one request for these. */
 const EXTRA_COUNTERS = 1_600;
 
@@ -166,6 +171,18 @@ export async function useBilling(url: string, { subject, tag }: Customer, wasEra
   });
 }
 
+/** Like {@link useLimits}, for measures, the timer of `keepEvents` and the notice of a refusal. Creates its own policies. */
+export async function useMeasures(url: string, { subject, tag }: Customer): Promise<void> {
+  for (const [name, policy] of Object.entries(MEASURED_POLICIES))
+    await succeed(url, `PUT /v1/policies/${name}`, policy);
+  const logIn = (user: number): Promise<unknown> =>
+    succeed(url, "POST /v1/limit", { policy: "users", subject, event: `${tag}-user-${user}` });
+  for (const user of [1, 2]) expect(await logIn(user)).toMatchObject({ allowed: true, used: user });
+  expect(await logIn(3)).toMatchObject({ allowed: false });
+  const reading = { policy: "seats", subject, event: `${tag}-reading-1`, by: 8 };
+  expect(await succeed(url, "POST /v1/usage", reading)).toMatchObject({ status: "counted", used: 8 });
+}
+
 const LIVE = Object.keys(POLICIES).filter((name) => name !== "deleted");
 const METERED = LIVE.filter((name) => "per" in (POLICIES[name] ?? {}));
 
@@ -183,6 +200,10 @@ export function subjectPaths({ subject, network }: Customer): readonly string[] 
     ...METERED.flatMap((policy) => [
       `/v1/policies/${policy}/subjects/${subject}/grants`,
       `/v1/usage?policy=${policy}&subject=${subject}&since=2030-03-14T00:00:00Z&groupBy=label`,
+    ]),
+    ...Object.keys(MEASURED_POLICIES).flatMap((policy) => [
+      `/v1/policies/${policy}/subjects/${subject}`,
+      `/v1/usage?policy=${policy}&subject=${subject}`,
     ]),
     ...keys.flatMap((key) => [`/v1/counters/${key}/events`, `/v1/counters/${key}/holds`]),
   ];
