@@ -31,7 +31,10 @@ export function findRefusalCause(check: RefusedCheck): RefusalCause {
 
 /** One sentence. A newer node may report an unknown cause. */
 export function formatRefusal(
-  refusal: Readonly<Record<"cost" | "limit" | "remaining", bigint>> & { readonly cause?: string },
+  refusal: Readonly<Record<"cost" | "limit" | "remaining", bigint>> & {
+    readonly cause?: string;
+    readonly measure?: string | undefined;
+  },
   format: (amount: bigint) => string = String,
 ): string {
   const { cost, limit, remaining, cause } = refusal;
@@ -50,5 +53,7 @@ export function formatRefusal(
     overage: `and ${left} ${were} left before the cap on overage`,
     disabled: "but the limit was set to allow nothing",
   };
-  return `Needed ${format(cost)}, ${reasons[cause as RefusalCause] ?? `and ${left} ${were} left`}.`;
+  // The cost of a peak is the whole reading, but `remaining` counts from the peak so far.
+  const needed = refusal.measure === "peak" ? `a peak of ${format(cost)}` : format(cost);
+  return `Needed ${needed}, ${reasons[cause as RefusalCause] ?? `and ${left} ${were} left`}.`;
 }

@@ -13,6 +13,7 @@ import {
 } from "../../client/index.ts";
 import { parseExportTarget } from "../counters/export-target.ts";
 import type { USAGE_OPTIONS } from "../lazy-options.ts";
+import { formatMeasure } from "../limiter/measures.ts";
 import {
   createClient,
   displayKey,
@@ -68,6 +69,7 @@ function toCells({ plans = [], ...line }: Line): Readonly<Record<string, string 
 interface Summary {
   rows: number;
   leftOut: number;
+  measure?: UsageRow["measure"];
   closedTo?: string | undefined;
   warnings?: readonly Warning[];
 }
@@ -117,6 +119,7 @@ async function* readRows(
     const lines = page.usage.flatMap((row) => toLines(row, withOverage));
     summary.rows += lines.length;
     summary.leftOut += page.leftOut;
+    summary.measure ??= page.usage[0]?.measure;
     summary.closedTo = page.closedTo;
     for (const warning of page.warnings ?? [])
       if (!summary.warnings?.some(({ code }) => code === warning.code))
@@ -142,10 +145,11 @@ async function* readPages(client: RaftallyClient, query: UsageQuery): AsyncGener
 
 function printSummary(
   terminal: Terminal,
-  { rows, leftOut, closedTo, warnings }: Summary,
+  { rows, leftOut, measure, closedTo, warnings }: Summary,
   file: string,
 ): void {
   if (file !== "-") terminal.error(`Wrote ${countOf(rows, "row")} to ${file}.`);
+  if (measure !== undefined) terminal.error(`(${formatMeasure(measure)})`);
   if (leftOut > 0)
     terminal.error(
       `Warning: left out ${countOf(leftOut, "counter")}. Increments with another per or anchor create ` +

@@ -1,6 +1,12 @@
 /** `raftally limit`: checks a policy or a rule. */
 
-import { findLimitKind, findRefusalCause, formatExactDuration, formatRefusal } from "../../base/index.ts";
+import {
+  countOf,
+  findLimitKind,
+  findRefusalCause,
+  formatExactDuration,
+  formatRefusal,
+} from "../../base/index.ts";
 import { type Limit, type LimitResult, printExact } from "../../client/index.ts";
 import { EVENT_OPTION, noteEvent } from "../counters/changes.ts";
 import { PERIOD_OPTIONS } from "../counters/period-options.ts";
@@ -16,6 +22,7 @@ import {
   optional,
   type ParsedBy,
   SHARED,
+  type Terminal,
   text,
   toggle,
   UsageError,
@@ -27,7 +34,7 @@ const OPTIONS = {
   cost: defaulted("cost", 1n, {
     placeholder: "N",
     fallbackLabel: "1",
-    help: "How much the call uses. A negative cost is a refund.",
+    help: "How much the call uses, or the reading for the measure peak. A negative cost is a refund.",
     read: int64,
   }),
   event: EVENT_OPTION,
@@ -54,6 +61,7 @@ export const limitCommand = command({
     "Counts one call if it fits the limit, and prints how much is left. Exits with 4 if the call does not fit.",
     "With a SUBJECT, NAME is a policy (see raftally policy). Without one, NAME is a key, and --max with " +
       "--window or --per is the rule.",
+    "If the policy has the measure distinct, --event is the ID to count. A known ID is always allowed.",
     "In a script, put -- before NAME, so that a SUBJECT such as --help is not read as an option.",
   ],
   positionals: ["NAME", "[SUBJECT]"],
@@ -80,7 +88,7 @@ export const limitCommand = command({
         json ? printExact({ ...result, slot: result.slot && { ...result.slot } }) : formatResult(result),
       );
       if (!json && !result.allowed) terminal.error(explainResult(result, parsed));
-      if (!json) noteEvent(terminal, result);
+      if (!json) noteRepeat(terminal, result, parsed.values.cost);
       if (dryRun && !json) terminal.error("(dry run: nothing was counted)");
       return result.allowed ? EXIT.done : EXIT.limited;
     });
@@ -106,6 +114,13 @@ function toLimit({ positionals: [name = "", subject], values }: ParsedBy<typeof 
   );
 }
 
+function noteRepeat(terminal: Terminal, result: Omit<LimitResult, "position">, cost: bigint): void {
+  if (result.measure === "distinct" && result.duplicate === true && cost > 0n)
+    terminal.error("(known: the ID has already counted in this period)");
+  // A repeat has the cost of its original, whereas `by` is only the rise of a peak.
+  else noteEvent(terminal, result.measure === "peak" ? { ...result, by: cost } : result);
+}
+
 function explainResult(result: Omit<LimitResult, "position">, parsed: ParsedBy<typeof OPTIONS>): string {
   const { limit, used, held = 0n, remaining } = result;
   const { cost, window } = parsed.values;
@@ -116,14 +131,19 @@ function explainResult(result: Omit<LimitResult, "position">, parsed: ParsedBy<t
   const available = remaining || room;
   const isBlocked = result.blockedUntil !== undefined;
   const cause = findRefusalCause({ kind, cost, limit, held, available, hasBalance, isBlocked });
-  return formatRefusal({ cost, limit, remaining, cause });
+  return formatRefusal({ cost, limit, remaining, cause, measure: result.measure });
 }
 
 function formatResult(result: Omit<LimitResult, "position">): string {
   const { allowed, exceeded, remaining, limit, resetAt, retryAfterMs } = result;
   const exceedsLimit = remaining > 0n && remaining > limit - result.used - (result.held ?? 0n);
   const amount = exceedsLimit || limit === 0n ? `${remaining} left` : `${remaining} of ${limit} left`;
-  const left = `${amount}${exceedsLimit ? " with credit or overage" : ""}${result.held ? ` (${result.held} held)` : ""}`;
+  const measured = {
+    distinct: `${countOf(Number(result.used), "ID")}, `,
+    peak: `peak ${result.used}, `,
+    sum: "",
+  };
+  const left = `${measured[result.measure ?? "sum"]}${amount}${exceedsLimit ? " with credit or overage" : ""}${result.held ? ` (${result.held} held)` : ""}`;
   if (exceeded)
     return `allowed, because the limit is not enforced: ${result.used}${limit > 0n ? ` of ${limit}` : ""} used`;
   if (result.released) return `released: ${left}`;

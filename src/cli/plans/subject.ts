@@ -10,6 +10,7 @@ import {
   type UsageRow,
 } from "../../client/index.ts";
 import { LONGEST_PERIOD_MS, type PeriodUnit } from "../../state-machine/index.ts";
+import { formatMeasure } from "../limiter/measures.ts";
 import { formatAssignment } from "../limiter/policy-changes.ts";
 import {
   type CLIENT_OPTIONS,
@@ -68,9 +69,11 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
   return explainingErrors(parsed, terminal, "read the subject", async () => {
     const client = createClient(parsed.values);
     const { refusals, since, missing } = await client.subjects.refusals(name);
-    const printRefusals = (): void => {
+    const printRefusals = (limits: readonly SubjectLimit[] = []): void => {
       print(`Refusals since ${since}:`, refusals, "at", "policy", "cost", "remaining", "limit", "calls");
-      const reasons = new Set(refusals.map((one) => `Refused by ${one.policy}: ${formatRefusal(one)}`));
+      const measures = new Map(limits.map(({ policy, measure }) => [policy, measure]));
+      const explained = refusals.map((one) => ({ ...one, measure: measures.get(one.policy) }));
+      const reasons = new Set(explained.map((one) => `Refused by ${one.policy}: ${formatRefusal(one)}`));
       if (reasons.size > 0) for (const line of ["", ...reasons]) terminal.out(line);
       if (missing.length > 0) terminal.error(`Warning: the refusals of ${missing.join(", ")} are missing.`);
     };
@@ -100,9 +103,11 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
     terminal.out(formatAssignment(subject));
     const usage = ["used", "held", "remaining", "resetAt"] as const;
     print("Limits:", limits, "policy", "limit", "per", "source", ...usage, "enforce");
-    for (const { policy, blockedUntil } of limits)
+    for (const { policy, measure, blockedUntil } of limits) {
+      if (measure !== undefined) terminal.out(`${policy} has the ${formatMeasure(measure)}.`);
       if (blockedUntil !== undefined) terminal.out(`Blocked by ${policy} until ${blockedUntil}.`);
-    printRefusals();
+    }
+    printRefusals(subject.limits);
     print("Grants:", grants, "policy", "id", "state", "amount", "remaining", "expiresAt");
     const carried = periods.some((row) => row.carried) ? (["carried"] as const) : [];
     const amounts = ["used", ...carried, "limit", "included", "granted", "overage"] as const;
