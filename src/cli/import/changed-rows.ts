@@ -4,6 +4,8 @@
  *
  * Rows are compared within a *slot*: one subject, time and label. A new row is a change if the slot has an imported row with the
  * same sign that the file lacks, unless refunds cancel all that the file lacks there.
+ *
+ * A reading that has grown simply raises its peak. It is a change only if it has fallen, and the earlier one is still the peak.
  */
 
 import { isIPv6 } from "node:net";
@@ -12,6 +14,7 @@ import type { RaftallyClient, RecordedEvent } from "../../client/index.ts";
 import { Concurrency } from "./concurrency.ts";
 import { type FileRange, PeriodCounters } from "./period-counters.ts";
 import { derivePrefix, type ImportedEvent, isDerivedId } from "./usage-events.ts";
+import type { Measure } from "./usage-measures.ts";
 import { findOpenPeriods, type OpenPeriod } from "./usage-periods.ts";
 
 /** Covers a month of daily totals. */
@@ -26,13 +29,14 @@ interface StoredRow {
 
 interface ChangedRow {
   readonly row: ImportedEvent;
-  /** The sum of the slot's stored rows that the file lacks. */
+  /** The sum of the slot's stored rows that the file lacks, or the peak that they have set. */
   readonly stored: bigint;
 }
 
 export interface UsageFile extends FileRange {
   /** The period of each subject's earliest row, if it takes new events. */
   readonly earliestPeriods: ReadonlyMap<string, OpenPeriod>;
+  readonly measure: Measure;
   readonly hasTypes: boolean;
   readonly isRounded: boolean;
 }
@@ -43,6 +47,11 @@ const isRefund = ({ by }: StoredRow): boolean => by < 0n;
 const sum = (rows: readonly StoredRow[]): bigint => rows.reduce((total, { by }) => total + by, 0n);
 const contains = (period: OpenPeriod | undefined, at: number): boolean =>
   period !== undefined && period.from <= at && at < period.until;
+
+function findFallenReading(rows: readonly ImportedEvent[], [peak]: readonly StoredRow[]): ChangedRow[] {
+  if (peak === undefined || rows.some(({ by }) => by >= peak.by)) return [];
+  return rows.slice(0, 1).map((row) => ({ row, stored: peak.by }));
+}
 
 export class ChangedRows {
   readonly #client: RaftallyClient;
@@ -93,6 +102,7 @@ export class ChangedRows {
         (one) =>
           sample !== undefined && one.by !== 0n && isDerivedId(one.event) && this.#hasSameOrigin(sample, one),
       );
+      if (this.#file.measure === "peak") return findFallenReading(rows, imported);
       const signs = new Set(imported.map(isRefund));
       const row = rows.find((one) => signs.has(isRefund(one)));
       const stored = sum(imported) + sum(missing.filter(({ event }) => !isDerivedId(event)));
@@ -172,7 +182,10 @@ export class ChangedRows {
       const share = Math.min(PAGE_MAX, Math.ceil(SHARED_EVENTS / this.#runningReads));
       const limit = cursor === undefined ? FIRST_PAGE_EVENTS : share;
       const page = await this.#client.events(key, { order: "newest", limit, cursor });
-      for (const { event, by, at, label } of page.events) {
+      const isPeak = this.#file.measure === "peak";
+      for (const { event, by: counted, requested = counted, at, label } of page.events) {
+        const by = isPeak ? requested : counted;
+        if (isPeak && by !== page.value - page.held) continue;
         const time = new Date(at).getTime();
         if (time < earliest || time > this.#file.last || (by >= 0 && !isDerivedId(event))) continue;
         const slot = toSlot(subject, time, label);

@@ -14,6 +14,13 @@ import type { RecordRow, Records } from "./records.ts";
 import { type Amount, addAmounts, formatFine, toExact } from "./rounding.ts";
 import type { Values } from "./run.ts";
 import { isTotalLabel } from "./totals.ts";
+import {
+  findActivity,
+  findIdleRow,
+  type Measure,
+  NEGATIVE_READING,
+  refuseOptions,
+} from "./usage-measures.ts";
 
 export interface ImportedEvent extends Item {
   readonly subject: string;
@@ -33,7 +40,7 @@ export interface ImportedEvent extends Item {
 }
 
 export type EventColumns = Readonly<
-  Record<"subject" | "time" | "value" | "ID" | "label" | "type" | "traits", readonly Column[]>
+  Record<"subject" | "time" | "value" | "ID" | "label" | "type" | "traits" | "activity", readonly Column[]>
 >;
 
 const SAMPLE_ROWS = 1_000;
@@ -45,23 +52,35 @@ const TYPE = [
   /^name$/,
 ];
 
-export function findEventColumns(all: readonly Column[], values: Values): EventColumns {
+export function findEventColumns(all: readonly Column[], values: Values, measure: Measure): EventColumns {
+  refuseOptions(measure, all, values);
+  const countsIds = measure === "distinct";
   // The specification of CloudEvents makes an ID unique only within its source.
   const isCloudEvents = ["specversion", "source", "id"].every((own) => all.some(({ name }) => name === own));
   const idColumn = values.idColumn ?? (isCloudEvents ? "source+id" : undefined);
   const ID = findRole(all, "id", { ...values, idColumn });
-  const orRows = ", or --value-column none to count each row as 1";
-  const subject = requireRole(all, "subject", values, ", or --subject NAME if all rows have one subject");
+  const orRows = measure === "peak" ? "" : ", or --value-column none to count each row as 1";
+  // The name of the counted column, such as `user_id`, could also be that of a subject.
+  const candidates = all.filter(
+    (column) => !countsIds || values.subjectColumn !== undefined || !ID.includes(column),
+  );
+  const subject = requireRole(
+    candidates,
+    "subject",
+    values,
+    ", or --subject NAME if all rows have one subject",
+  );
   const others = all.filter((column) => ![...ID, ...subject].includes(column));
   const type = findNamed(others, TYPE).slice(0, 1);
   return {
     subject,
     time: requireRole(all, "time", values, ". Each event needs the time at which it happened"),
-    value: values.valueColumn === "none" ? [] : requireRole(all, "value", values, orRows),
+    value: countsIds || values.valueColumn === "none" ? [] : requireRole(all, "value", values, orRows),
     ID,
-    label: findRole(all, "label", values),
+    label: measure === "peak" ? [] : findRole(all, "label", values),
     type,
     traits: [...type, ...findNamed(others, NAMES.label)],
+    activity: countsIds ? findActivity(all, values) : [],
   };
 }
 
@@ -95,6 +114,7 @@ export async function findPossibleIds(records: Records, columns: EventColumns): 
 }
 
 interface EventOptions {
+  readonly measure: Measure;
   readonly zone: string;
   readonly order: DateOrder | undefined;
   readonly mark: DecimalMark | undefined;
@@ -127,12 +147,16 @@ export function findTotal(
 export function parseEvent(
   row: RecordRow,
   columns: EventColumns,
-  { zone, order, mark, scaling, unusedIds }: EventOptions,
+  { measure, zone, order, mark, scaling, unusedIds }: EventOptions,
 ): ImportedEvent | Invalid {
   const subject = readCell(row, columns.subject, ":") ?? "";
   const id = columns.ID.length === 0 ? undefined : (readCell(row, columns.ID) ?? "");
   const label = readCell(row, columns.label);
-  const problem = nameProblem("subject", subject) ?? nameProblem("ID", id) ?? nameProblem("label", label);
+  const problem =
+    nameProblem("subject", subject) ??
+    nameProblem("ID", id) ??
+    nameProblem("label", label) ??
+    findIdleRow(row, columns.activity);
   if (problem !== undefined) return problem;
   if (label !== undefined && utf8Bytes(label) > LABEL_BYTES_MAX)
     return { why: `the label ${quote(label)} has more than ${LABEL_BYTES_MAX} bytes`, advice: FIX };
@@ -149,6 +173,7 @@ export function parseEvent(
     amount = sum;
   }
   const { value: by, rounding } = amount;
+  if (measure === "peak" && by < 0n) return NEGATIVE_READING;
   const traits = columns.traits.flatMap((column) => readCell(row, [column]) ?? []).join("\n");
   const writtenAt = time.local ?? time.at;
   return {
