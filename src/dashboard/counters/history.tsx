@@ -1,11 +1,12 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { Counter, PeriodRange, PeriodValue } from "../../client/index.ts";
+import type { Counter, PeriodRange, PeriodValue, SubjectUsage } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { useClock } from "../app/past.tsx";
 import { counterAddress } from "../app/route.ts";
 import { Link, navigate } from "../app/router.tsx";
 import { formatInteger } from "../format.ts";
+import { measureWords } from "../limits/measures.ts";
 import { BarChart } from "./bar-chart.tsx";
 import { Figures } from "./figures.tsx";
 import {
@@ -28,12 +29,14 @@ interface HistoryProps {
   readonly found: readonly Period[] | undefined;
   /** The counter that the page shows. If it is a period's, its bar is marked, and the chart follows its changes. */
   readonly counter: Counter | undefined;
+  /** Users and peaks of several periods do not add up, so they get no total. */
+  readonly measure: SubjectUsage["measure"];
 }
 
 /** The periods are polled, because a watch on their prefix could also match very many other counters. */
 const POLL_MS = 5_000;
 
-export function History({ counterKey, selection, range, found, counter }: HistoryProps): VNode {
+export function History({ counterKey, selection, range, found, counter, measure }: HistoryProps): VNode {
   const now = useClock();
   const { base } = splitKey(counterKey);
   const own = splitKey(counter?.key ?? counterKey).period;
@@ -70,7 +73,11 @@ export function History({ counterKey, selection, range, found, counter }: Histor
     </div>
   );
   return (
-    <Card name="one-history" title="Periods" actions={pager}>
+    <Card
+      name="one-history"
+      title={measure ? `${measureWords(measure).used} by period` : "Periods"}
+      actions={pager}
+    >
       <RangeControls
         selection={selection}
         found={found}
@@ -85,7 +92,7 @@ export function History({ counterKey, selection, range, found, counter }: Histor
       {data === undefined && error === undefined && <p class="faint bars-loading">Loading…</p>}
       {data !== undefined && (
         <>
-          <Totals periods={data.periods} total={data.total} />
+          <Totals periods={data.periods} total={measure ? undefined : data.total} />
           {data.periods.every(({ value, held }) => value === 0n && !held) && (
             <p class="faint one-pager">
               Every period in this range is 0.
@@ -118,12 +125,12 @@ function Totals({
   total,
 }: {
   readonly periods: readonly PeriodValue[];
-  readonly total: bigint;
+  readonly total: bigint | undefined;
 }): VNode {
   const values = periods.map(({ value }) => value);
   const held = periods.reduce((sum, period) => sum + (period.held ?? 0n), 0n);
   const figures = {
-    Total: total,
+    ...(total !== undefined && { Total: total }),
     ...(held !== 0n && { Held: held }),
     Highest: values.reduce((a, b) => (a > b ? a : b)),
     Lowest: values.reduce((a, b) => (a < b ? a : b)),

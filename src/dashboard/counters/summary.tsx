@@ -10,7 +10,7 @@ import { formatInteger, formatTimestamp } from "../format.ts";
 import { Usage } from "../limits/usage.tsx";
 import type { Edit } from "./change.ts";
 import { ChangeDialog } from "./change-dialog.tsx";
-import type { Quota } from "./current-period.ts";
+import { findOwner, type Quota } from "./current-period.ts";
 import { type Selection, selectionParameters, splitKey } from "./periods.ts";
 import { useEnded } from "./use-ended.ts";
 import type { Read } from "./use-read.ts";
@@ -165,6 +165,23 @@ function TimeLeft({ until }: { readonly until: string }): VNode {
   return <>{text}</>;
 }
 
+function OwnerNote({ owner, isClosed }: { readonly owner: Quota; readonly isClosed: boolean }): VNode {
+  const { policy, subject, usage } = owner;
+  const counts = { distinct: " that counts users", peak: " that counts a peak", sum: "" }[
+    usage.measure ?? "sum"
+  ];
+  return (
+    <p class="faint small">
+      {isClosed ? "A closed period is final." : `This period belongs to a policy${counts}.`}{" "}
+      <Link href={subjectAddress(subject)}>Grant credit</Link>, or{" "}
+      <Link href={limitsAddress(policy, subject)}>
+        {usage.measure ? "override the limit" : "reset the running period"}
+      </Link>
+      .
+    </p>
+  );
+}
+
 function Actions({
   counterKey,
   counter: { data },
@@ -181,8 +198,8 @@ function Actions({
   if (key === undefined || !permissions.may("increment", key)) return null;
   const exists = data !== undefined && data.revision > 0;
   const mayWrite = permissions.may("write", key);
-  // The cluster refuses to set, expire or delete a policy's period, and to add to a closed one.
-  const owner = quota?.period.per === splitKey(key).period?.per ? quota : undefined;
+  // The cluster refuses to set, expire or delete a policy's period, and to add to one that is closed or has a measure.
+  const owner = findOwner(key, quota);
   const guard = mayWrite ? "revision" : permissions.may("count", key) ? "value" : "none";
   const hasEnded = key !== counterKey && data !== undefined && data.key !== key;
   const isPlain = key === counterKey && onSwitch !== undefined;
@@ -206,18 +223,12 @@ function Actions({
   return (
     <div class="one-actions">
       <div>
-        {ended !== "closed" && button("add", "Add…")}
+        {ended !== "closed" && !owner?.usage.measure && button("add", "Add…")}
         {mayWrite && !owner && button("set", "Set…")}
         {mayWrite && !owner && button("expire", "Expire…", exists)}
         {mayWrite && !owner && button("delete", "Delete…", exists)}
       </div>
-      {owner && (
-        <p class="faint small">
-          {ended === "closed" ? "A closed period is final." : "This period belongs to a policy."}{" "}
-          <Link href={subjectAddress(owner.subject)}>Grant credit</Link>, or{" "}
-          <Link href={limitsAddress(owner.policy, owner.subject)}>reset the running period</Link>.
-        </p>
-      )}
+      {owner && <OwnerNote owner={owner} isClosed={ended === "closed"} />}
       <p class="small" role="status">
         {outcome}
       </p>

@@ -10,6 +10,7 @@ import { Code } from "../counters/snippets-card.tsx";
 import type { Read } from "../counters/use-read.ts";
 import { formatInteger, formatList } from "../format.ts";
 import { homeUrl } from "../home-url.ts";
+import { measureWords } from "./measures.ts";
 
 const OUTCOMES = [
   ["Allowed", "allowed"],
@@ -93,11 +94,11 @@ function PolicyRow({
 }
 
 /** `enforce` and `overrides` have their own places in the row. */
-function describeRule({ name, overrides, enforce, expires, subjectMode, ...rule }: Policy): string {
+function describeRule({ name, overrides, enforce, expires, subjectMode, measure, ...rule }: Policy): string {
   const { max, window, per, algorithm, zone, anchor, lateEvents, subjects, notifyAt, blockFor, ...others } =
     rule;
   const parts = [
-    `${formatInteger(max)} ${(window ?? per) ? `per ${window ?? per}` : "at once"}`,
+    `${measureWords(measure).format(max)} ${(window ?? per) ? `per ${window ?? per}` : "at once"}`,
     algorithm === "fixed" || algorithm === "sliding"
       ? window && `${algorithm} window`
       : algorithm !== "concurrent" && algorithm,

@@ -90,7 +90,7 @@ function Subject(target: Target): VNode {
         <div class="one-pager">
           {button("override", "Override…")}
           {button("remove", "Remove override…", data.override !== undefined)}
-          {button("reset", "Reset…")}
+          {data.measure === undefined && button("reset", "Reset…")}
         </div>
       )}
       <p class="small" role="status">

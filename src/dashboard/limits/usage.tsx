@@ -6,6 +6,7 @@ import { usePermissions } from "../app/permissions.ts";
 import { counterAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
 import { formatInteger, formatTimestamp } from "../format.ts";
+import { measureWords } from "./measures.ts";
 import { isBlockedByOverride, type LimitUsage, sumOverage } from "./read-usage.ts";
 
 interface Part {
@@ -43,11 +44,13 @@ function scalePart(
   return { scale, share: Math.min(scale, 2 * prepaid) };
 }
 
-/** Overage comes first, because it is billed. */
+/** Overage comes first, because it is billed. The amount left would not show that users or a peak are counted. */
 export function summarizeUsage(usage: LimitUsage): readonly [string, ...string[]] {
+  const { measure, used, remaining } = usage;
   const due = sumOverage(usage);
-  const left = `${formatInteger(usage.remaining)} left`;
-  return due > 0n ? [`${formatInteger(due)} overage`, left] : [left];
+  const left = `${formatInteger(remaining)} left`;
+  const state: [string, ...string[]] = measure ? [measureWords(measure).format(used), left] : [left];
+  return due > 0n ? [`${formatInteger(due)} overage`, ...state] : state;
 }
 
 export function UsageBar(usage: LimitUsage): VNode {
@@ -83,7 +86,7 @@ export function UsageBar(usage: LimitUsage): VNode {
 /** `hidesSources` omits the tags for a plan and an override. */
 export function Usage({ hidesSources, ...usage }: LimitUsage & { readonly hidesSources?: true }): VNode {
   const { used, held = 0n, earlierOverage, resetAfterMs, enforce, override, fromPlan, key } = usage;
-  const [headline, left] = summarizeUsage(usage);
+  const [headline, ...details] = summarizeUsage(usage);
   const readsCounter = usePermissions()?.may("read", key ?? "") === true;
   const parts = splitUsage(usage);
   const renews = usage.windowMs !== undefined && usage.limit + (usage.maxOverage ?? 0n) > 0n;
@@ -108,7 +111,9 @@ export function Usage({ hidesSources, ...usage }: LimitUsage & { readonly hidesS
             {describe(part)}
           </span>
         ))}
-        {left && <span>{left}</span>}
+        {details.map((detail) => (
+          <span key={detail}>{detail}</span>
+        ))}
         {held !== 0n && <span>{formatInteger(held)} held</span>}
         {used + held > 0n && renews && typeof resetAfterMs === "number" && (
           <span>
@@ -125,7 +130,7 @@ export function Usage({ hidesSources, ...usage }: LimitUsage & { readonly hidesS
         )}
         {isBlockedByOverride(usage) && (
           <span class="tag" data-tone="bad">
-            blocked by a limit of 0
+            {usage.measure && `${measureWords(usage.measure).call}s `}blocked by a limit of 0
           </span>
         )}
         {usage.blockedUntil !== undefined && (

@@ -5,6 +5,7 @@ import { ReadStatus } from "../app/read-status.tsx";
 import { BarChart } from "../counters/bar-chart.tsx";
 import { UNITS } from "../counters/periods.ts";
 import { formatInteger, formatTimestamp } from "../format.ts";
+import { measureWords } from "../limits/measures.ts";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 
 interface BreakdownProps {
@@ -19,7 +20,8 @@ const toBar = ({ key, used }: UsageRow) => ({ period: key.split(":")[2] ?? "", v
 
 /** The usage of one period by day and by label. A period of a day or less is charted beside the other periods. */
 export function Breakdown({ policy, subject, shown, rows }: BreakdownProps): VNode {
-  const { start, end } = shown;
+  const { start, end, measure } = shown;
+  const words = measureWords(measure);
   const isShort = Date.parse(end) - Date.parse(start) < 2 * UNITS.day.ms;
   const query = (groupBy: "day" | "label") => ({ policy, subject, at: start, groupBy });
   const [read] = useLimits(
@@ -42,7 +44,11 @@ export function Breakdown({ policy, subject, shown, rows }: BreakdownProps): VNo
     <div class="subject-breakdown">
       <div>
         <h3>
-          {isShort ? "Periods with usage" : `By day, ${formatTimestamp(start)} to ${formatTimestamp(end)}`}
+          {isShort
+            ? measure
+              ? `${words.used} by period`
+              : "Periods with usage"
+            : `${words.byDay}, ${formatTimestamp(start)} to ${formatTimestamp(end)}`}
         </h3>
         <BarChart
           periods={isShort ? rows.map(toBar).reverse() : bars}
@@ -56,17 +62,27 @@ export function Breakdown({ policy, subject, shown, rows }: BreakdownProps): VNo
         )}
       </div>
       <div>
-        <h3>By label</h3>
+        <h3>{measure === "distinct" ? "Users by first label" : measure === "peak" ? "Peak" : "By label"}</h3>
         <ReadStatus {...read} />
-        {ranked.map(({ label, used }) => (
-          <div class="subject-label" key={label ?? ""}>
-            {label === undefined ? <i>other usage</i> : <bdi>{visible(label)}</bdi>}
-            <strong>{formatInteger(used)}</strong>
-            <div class="limits-meter">
-              <span style={{ width: `${used > 0n ? (100n * used) / (ranked[0]?.used ?? used) : 0}%` }} />
+        {measure === "peak" && (
+          <p>
+            The peak of this period is <strong>{formatInteger(shown.used)}</strong>.
+          </p>
+        )}
+        {measure !== "peak" &&
+          ranked.map(({ label, used }) => (
+            <div class="subject-label" key={label ?? ""}>
+              {label === undefined ? (
+                <i>{measure ? "other users" : "other usage"}</i>
+              ) : (
+                <bdi>{visible(label)}</bdi>
+              )}
+              <strong>{formatInteger(used)}</strong>
+              <div class="limits-meter">
+                <span style={{ width: `${used > 0n ? (100n * used) / (ranked[0]?.used ?? used) : 0}%` }} />
+              </div>
             </div>
-          </div>
-        ))}
+          ))}
       </div>
     </div>
   );

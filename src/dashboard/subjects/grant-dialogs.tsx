@@ -139,6 +139,12 @@ function Preview({ quota, draft }: { readonly quota: SubjectLimit; readonly draf
       <Figures
         figures={{ "Credit now": credit, ...(paid > 0n && { "Pays overage": paid }), "Credit after": after }}
       />
+      {quota.measure && (
+        <p class="change-caution">
+          Credit is spent, so it raises the {quota.measure === "peak" ? "allowed peak" : "number of users"}{" "}
+          for one period only. To raise it in every period, override the limit.
+        </p>
+      )}
       {known && (
         <p class="change-caution">
           This ID has already granted {formatInteger(known.amount)}. To grant more, enter another ID.

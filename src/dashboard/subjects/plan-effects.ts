@@ -3,6 +3,7 @@
 import { fieldNames, greater, lesser } from "../../base/index.ts";
 import type { Plan, Policy, SubjectLimit } from "../../client/index.ts";
 import { formatInteger, formatList, formatTimestamp } from "../format.ts";
+import { measureWords } from "../limits/measures.ts";
 
 type PlanLimit = Plan["limits"][string];
 
@@ -41,12 +42,11 @@ function predictAvailable(usage: SubjectLimit, capacity: bigint, maxOverage: big
 export function describeRefusal(change: PlanChange): string | undefined {
   const { policy, limit, used, held = 0n, remaining, override, fromPlan, blockedUntil } = change.usage;
   const { max, burst, maxOverage = 0n, enforce } = resolveLimit(change);
+  const next = `The next ${measureWords(change.usage.measure).call} in ${policy}`;
   if (max === undefined)
-    return (
-      fromPlan && `The next call in ${policy} may be refused. You may not see the limit that will apply.`
-    );
+    return fromPlan && `${next} may be refused. You may not see the limit that will apply.`;
   if (enforce === false) return undefined;
-  const refused = `The next call in ${policy} will be refused`;
+  const refused = `${next} will be refused`;
   if (blockedUntil !== undefined)
     return `${refused}: the subject stays blocked until ${formatTimestamp(blockedUntil)}.`;
   const capacity = max === 0n ? 0n : (burst ?? max);

@@ -12,6 +12,7 @@ import { useServices } from "../app/services.ts";
 import { Table } from "../app/table.tsx";
 import { UNITS } from "../counters/periods.ts";
 import { formatInteger, formatTimestamp } from "../format.ts";
+import { measureWords } from "../limits/measures.ts";
 import { keyPrefix } from "../limits/subject.tsx";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 import { Breakdown } from "./breakdown.tsx";
@@ -136,7 +137,9 @@ function Periods({ limit: current, revision, onRebill }: PeriodsProps): VNode {
             </button>
           ),
           State: describeState,
-          Used: ({ used }) => <strong>{formatInteger(used)}</strong>,
+          [measureWords(current.measure).used]: ({ used }: UsageRow) => (
+            <strong>{formatInteger(used)}</strong>
+          ),
           ...(rows.some(({ limit, included, carried }) => limit || included || carried) && ALLOWANCE_COLUMNS),
           "From credit": ({ granted }) => formatInteger(granted),
           Overage: ({ overage }) => formatInteger(overage),

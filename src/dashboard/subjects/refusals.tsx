@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatRefusal } from "../../base/index.ts";
+import type { SubjectLimit } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { Table } from "../app/table.tsx";
@@ -9,7 +10,13 @@ import { useLimits } from "../limits/use-limits.ts";
 
 const FIRST_ROWS = 5;
 
-export function RefusalsCard({ subject }: { readonly subject: string }): VNode {
+interface RefusalsProps {
+  readonly subject: string;
+  readonly limits: readonly SubjectLimit[] | undefined;
+}
+
+export function RefusalsCard({ subject, limits = [] }: RefusalsProps): VNode {
+  const measures = new Map(limits.map(({ policy, measure }) => [policy, measure]));
   const [read] = useLimits(subject, (client, options) => client.subjects.refusals(subject, options));
   const [showsAll, setShowsAll] = useState(false);
   const { refusals = [], missing = [], since } = read.data ?? {};
@@ -36,7 +43,8 @@ export function RefusalsCard({ subject }: { readonly subject: string }): VNode {
         columns={{
           Time: ({ at }) => formatTimestamp(at),
           Policy: ({ policy }) => policy,
-          Reason: (refusal) => formatRefusal(refusal, formatInteger),
+          Reason: (refusal) =>
+            formatRefusal({ ...refusal, measure: measures.get(refusal.policy) }, formatInteger),
           Calls: ({ calls }) => formatInteger(calls),
         }}
       />

@@ -5,6 +5,7 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import type { Counter } from "../../client/index.ts";
 import { type Permissions, usePermissions } from "../app/permissions.ts";
 import { useServices } from "../app/services.ts";
+import { findOwner } from "../counters/current-period.ts";
 import { History } from "../counters/history.tsx";
 import { Holds } from "../counters/holds.tsx";
 import { historyRange, splitKey } from "../counters/periods.ts";
@@ -54,7 +55,8 @@ function Page({
   const requests: SnippetRequest[] = [];
   if (counter.data !== undefined && !showsPeriod) requests.push({ kind: "read", key });
   if (chart !== undefined) requests.push({ kind: "history", key: splitKey(key).base, range: chart.range });
-  if (permissions.may("increment", key) && !showsPeriod && (counter.data !== undefined || !mayRead))
+  const takesIncrements = permissions.may("increment", key) && !findOwner(key, quota)?.usage.measure;
+  if (takesIncrements && !showsPeriod && (counter.data !== undefined || !mayRead))
     requests.push({ kind: "add", key });
   return (
     <>
@@ -64,7 +66,15 @@ function Page({
         onSwitch={mayRead && currentKey.data ? () => setPrefersPeriod(!showsPeriod) : undefined}
         onChanged={refresh}
       />
-      {chart !== undefined && <History counterKey={key} {...chart} found={found} counter={counter.data} />}
+      {chart !== undefined && (
+        <History
+          counterKey={key}
+          {...chart}
+          found={found}
+          measure={quota?.period.per === chart.selection.per ? quota.usage.measure : undefined}
+          counter={counter.data}
+        />
+      )}
       {existing !== undefined && (
         <Fragment key={existing.key}>
           <StatementCard counter={existing} />

@@ -30,7 +30,7 @@ function SubjectPage({ name }: { readonly name: string }): VNode {
   return (
     <>
       <Overview name={name} outcome={outcome} {...read} {...callbacks} />
-      <RefusalsCard subject={name} />
+      <RefusalsCard subject={name} limits={read.data?.limits} />
       {read.data?.limits.map(
         (limit) => limit.per && <QuotaCard key={limit.policy} {...{ limit, revision }} {...callbacks} />,
       )}
