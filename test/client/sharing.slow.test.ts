@@ -43,6 +43,25 @@ function delaySlowWrites(service: MemoryService): () => void {
   return release;
 }
 
+it("counts distinct IDs and a peak in a shared request, whose results name their measure", async () => {
+  const { client, takeLines } = await startSharing();
+  await client.policies.put("mau", { max: 1, per: "day", measure: "distinct" });
+  await client.policies.put("seats", { max: 9, per: "day", measure: "peak" });
+  takeLines();
+  const results = await Promise.all([
+    ...["ada", "bob", "ada"].map((event) => client.limit({ policy: "mau", subject: "acme", event })),
+    ...[8, 3].map((cost) => client.limit({ policy: "seats", subject: "acme", cost })),
+  ]);
+  expect(takeLines()).toEqual([CALLS]);
+  expect(results.map(({ measure, allowed, used }) => `${measure} ${allowed} ${used}`)).toEqual([
+    "distinct true 1",
+    "distinct false 1",
+    "distinct true 1",
+    "peak true 8",
+    "peak true 8",
+  ]);
+});
+
 it("sends the calls of one event loop turn in one request to /v1/calls, and a lone call to its own route", async () => {
   const { client, takeLines } = await startSharing();
   await client.usage.record({ policy: "api", subject: "warm-up", event: "first" });

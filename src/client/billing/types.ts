@@ -8,17 +8,23 @@ export interface UsageEvent {
   /** The name of a policy with `per`. An event only replaces its hold in a fixed window, and frees its slot in a concurrency limit. */
   readonly policy: string;
   readonly subject: string;
-  /** The amount that was used, 1 by default. A negative amount is a refund, and needs `at`. Give it the `label` of its event. */
+  /**
+   * The amount that was used, 1 by default. For the measure `peak`, this is the reading. A negative amount is a refund, and needs
+   * `at`. Give it the `label` of its event.
+   */
   readonly by?: Int64;
   /** For a sliding window or a bucket: the reserved cost, above which `by` counts. An earlier event of the list must settle the ID. */
   readonly reserved?: Int64;
-  /** The ID under which the event counts once. It settles the reservation that has the same ID. */
+  /**
+   * The ID under which the event counts once. It settles the reservation that has the same ID. For the measure `distinct`, this is
+   * the ID to count in each period, such as a user's.
+   */
   readonly event: string;
   /** At most 64 bytes, such as a model's name. The default is the label of the reservation. */
   readonly label?: string | undefined;
   /** When the event happened; now by default. To settle a reservation, pass the `at` of its result, or `limits[i].at` for a list. */
   readonly at?: string | Date | undefined;
-  /** With `current`, an event whose period is closed, but has not expired, counts in the running period. */
+  /** With `current`, an event whose period is closed, but has not expired, counts in the running period. A `measure` ignores this. */
   readonly ifClosed?: "current" | undefined;
 }
 
@@ -27,7 +33,7 @@ export interface UsageQuery extends CallOptions {
   readonly policy: string;
   /** Selects one subject. The `read` permission for the prefix `POLICY:SUBJECT:` is then enough. */
   readonly subject?: string | undefined;
-  /** Divides each row into `parts`. A part without a `label` or `day` has the rest of `used`. */
+  /** Divides each row into `parts`. A part without a `label` or `day` has the rest of `used`. The parts of a peak are its rises. */
   readonly groupBy?: "label" | "day" | undefined;
   /** Each subject's current period (the default), or the period before it. */
   readonly period?: "current" | "previous";

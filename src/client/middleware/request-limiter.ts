@@ -9,6 +9,7 @@ import { RaftallyError } from "../errors.ts";
 import type { LimitResult, LimitVerdict } from "../limiter/limit.ts";
 import { type CheckOutcome, CheckQueue } from "./check-queue.ts";
 import type { Lease } from "./lease.ts";
+import { MeasureGuard } from "./measure-guard.ts";
 import { outliveRequest } from "./response-end.ts";
 
 type FromRequest<Args extends unknown[], T> = (...args: Args) => T | Promise<T>;
@@ -16,7 +17,7 @@ type Subject = string | number | bigint | readonly string[] | null | undefined;
 
 /** `Args` are the arguments that the framework passes to a handler, and `Reply` is what a handler returns. */
 export interface RateLimitOptions<Args extends unknown[], Reply> {
-  /** The name of a policy, or the names of several policies that count atomically. */
+  /** The name of a policy, or the names of several policies that count atomically. None may have a `measure`. */
   readonly policy: string | readonly string[] | FromRequest<Args, string | readonly string[]>;
   /** Whom to limit, such as a customer's ID or an IP address. Requests without a subject share the subject `-`. */
   readonly subject: FromRequest<Args, Subject>;
@@ -93,6 +94,7 @@ export function requestLimiter<Args extends unknown[]>(
   const timeoutMs = milliseconds("timeoutMs", options.timeoutMs ?? 250);
   const pauseMs = milliseconds("pauseMs", options.pauseMs ?? 1_000);
   const queue = new CheckQueue(client, { fail, timeoutMs, pauseMs });
+  const measures = new MeasureGuard(client, timeoutMs);
   const unavailable: Decision = {
     headers: { "Retry-After": `${Math.ceil(pauseMs / 1_000)}` },
     refusal: { status: 503, text: "Service unavailable\n" },
@@ -134,9 +136,11 @@ export function requestLimiter<Args extends unknown[]>(
     amount: bigint,
     args: Args,
   ): Promise<Decision> => {
+    const failure = measures.hasRefused(names) ? await measures.recheck(names, who) : undefined;
+    if (failure !== undefined) return decide(failure, names, args);
     const checking = queue.check(names, who, amount);
     if (ISOLATES_REQUESTS && queue.hasSlots(names)) outliveRequest(args, checking);
-    const outcome = await checking;
+    const outcome = measures.inspect(names, await checking);
     return outcome.lease ? decideWithSlot(outcome, outcome.lease, names, args) : decide(outcome, names, args);
   };
   const missingSubject = sharedSubject();
