@@ -71,6 +71,13 @@ describe("a policy's measure", () => {
   });
 });
 
+it.each([
+  ["limit", "mau acme"],
+  ["policy reset", "seats acme"],
+])("raftally %s points to its help if a measure refuses the call", async (command, rest) => {
+  expect((await run(`${command} ${rest}`)).error).toContain(`try: raftally ${command} --help`);
+});
+
 describe("raftally limit", () => {
   it("refuses a new ID at the cap, and allows a known ID", async () => {
     for (const user of ["ada", "bob"]) await run(`limit mau acme --event ${user}`);
