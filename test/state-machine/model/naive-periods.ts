@@ -5,10 +5,10 @@
  */
 
 import type { NamedPeriod } from "../../../src/state-machine/features/billing/named-periods.ts";
-import type { MeasureCase } from "./naive-measures.ts";
 import { LONGEST_PERIOD_MS, type PeriodProposal, type PeriodUnit } from "../../../src/state-machine/index.ts";
 import { type Era, findCalendarPeriod } from "./naive-calendars.ts";
 import type { Counter } from "./naive-events.ts";
+import type { MeasureCase } from "./naive-measures.ts";
 import type { PlanCase } from "./naive-plans.ts";
 
 /** The rules of payload format 5, which the model reports when they decide an outcome. */
