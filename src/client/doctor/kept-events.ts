@@ -26,7 +26,7 @@ export function judgeKeptEvents(policies: readonly Retention[]): readonly Findin
       code: "events-keep-space",
       severity: "note",
       about: "the cluster",
-      what: `Some policies have keepEvents, but not ${names}. If those record many events, the disk space of dropped events is not reused, because all events share the same pages.`,
+      what: `Some policies have keepEvents, but these have none: ${names}. If they record many events, the disk space of dropped events is not reused, because all events share the same pages.`,
       todo: "Give each policy that records many events --keep-events, and then run raftally policy apply-expiry for it.",
       section: "Drop old events",
     },
