@@ -164,6 +164,13 @@ describe("in a policy with a measure", () => {
     for (const cost of [12, 13]) await expectRefusal(check(api, { cost }));
     expect(await readRefusals(api)).toMatchObject([{ cost: 4, remaining: 2, used: 8, limit: 10 }]);
   });
+
+  it("a refused reading stores a notice even if its rise exceeds the whole limit", async () => {
+    const api = await CreditBench.start({ max: 10, measure: "peak", notifyAt: [100] });
+    await check(api, { cost: 1, event: "opening" });
+    await expectRefusal(check(api, { cost: 14, event: "hiring" }));
+    expect(await readRefusals(api)).toMatchObject([{ cost: 13, remaining: 9 }]);
+  });
 });
 
 describe("a refusal stores no notice", () => {

@@ -1454,6 +1454,7 @@ export class NaiveLimiter {
         isBlocked: overrides.get(subject)?.max === 0n,
         notifyAt: settings.notifyAt ?? [],
         notifyBelow: settings.notifyBelow,
+        hasMeasure: settings.measure !== undefined,
         maxOverage: rule.maxOverage ?? 0n,
       }),
       isExpired: placed.isExpired,

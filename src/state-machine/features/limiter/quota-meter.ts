@@ -143,8 +143,9 @@ export class QuotaMeter extends CounterMeter {
     const left = this.#leftWithoutHolds;
     // This includes the checks that cost 0, with which a grant or a new period begins.
     const isTemporary = cost <= left;
-    // A call that exceeds the whole limit is itself at fault, and smaller calls still pass.
-    const isOversized = left > 0n && cost > left + this.used - this.held;
+    // A call that exceeds the whole limit is itself at fault, and smaller calls still pass. A refused reading always exceeds it.
+    const isOversized =
+      policy.settings.measure === undefined && left > 0n && cost > left + this.used - this.held;
     if (isTemporary || isOversized) return undefined;
     if (!this.#balance.notifyRefusal({ cost, left, maxOverage: this.#maxOverage })) return undefined;
     // A fragment without a counter may get its row here, and the row needs a timer that removes it.
