@@ -61,7 +61,7 @@ describe("a policy's measure", () => {
   });
 
   it("is named beside the usage in every report", async () => {
-    await run("limit seats acme --cost 4");
+    await run("limit seats acme --cost 4 --event first");
     for (const line of ["policy show seats acme", "events seats:acme:2030-03", "subject acme"])
       expect(await out(line), line).toContain("measure peak");
     const table = await run("usage seats");
@@ -73,9 +73,16 @@ describe("a policy's measure", () => {
 
 it.each([
   ["limit", "mau acme"],
+  ["limit", "seats acme"],
   ["policy reset", "seats acme"],
 ])("raftally %s points to its help if a measure refuses the call", async (command, rest) => {
   expect((await run(`${command} ${rest}`)).error).toContain(`try: raftally ${command} --help`);
+});
+
+it("raftally incr advises no reset for a period of a policy with a measure", async () => {
+  const { error } = await run("incr seats:acme:2030-03");
+  expect(error).toContain("POST /v1/usage");
+  expect(error).not.toContain("policy reset");
 });
 
 describe("raftally limit", () => {
@@ -90,10 +97,10 @@ describe("raftally limit", () => {
   });
 
   it("prints the peak, and quotes the reading of a duplicate and of a refusal", async () => {
-    await run("limit seats acme --cost 4");
+    await run("limit seats acme --cost 4 --event first");
     expect(await out("limit seats acme --cost 7 --event a")).toContain("peak 7, 3 of 10");
     expect((await run("limit seats acme --cost 7 --event a")).error).toContain("with 7");
-    expect((await run("limit seats acme --cost 12")).error).toContain("peak of 12");
+    expect((await run("limit seats acme --cost 12 --event b")).error).toContain("peak of 12");
   });
 });
 

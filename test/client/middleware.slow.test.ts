@@ -151,6 +151,7 @@ describe.each(Object.entries(FRAMEWORKS))("the rate limit middleware in %s", (_,
     ["distinct", 1],
     ["distinct", 0],
     ["peak", 1],
+    ["peak", 0],
   ] as const)("responds with 500 for the measure %s and the cost %d", async (measure, cost) => {
     const { client } = await start(5);
     await client.policies.put("seats", { max: 5, per: "month", measure });
@@ -158,13 +159,14 @@ describe.each(Object.entries(FRAMEWORKS))("the rate limit middleware in %s", (_,
     const call = await serve(client, { ...API, policy: ["api", "seats"], cost, fail: "open", onError });
     expect([(await call("a")).status, (await call("b")).status]).toEqual([500, 500]);
     expect(onError.mock.calls.map(([error]) => error.code)).toEqual(Array(2).fill("POLICY_CONFLICT"));
-    expect(await client.policies.subject("seats", "b")).toMatchObject({ used: 0n });
+    expect((await client.usage.page({ policy: "seats" })).usage).toEqual([]);
+    expect(await client.policies.subject("api", "a")).toMatchObject({ used: 0n });
   });
 
   it("serves requests once a policy with a measure has been replaced", async () => {
     const { client } = memoryCluster();
     await client.policies.put("api", { max: 5, per: "month", measure: "peak" });
-    const call = await serve(client, { ...API, cost: 0, onError: vi.fn() });
+    const call = await serve(client, { ...API, onError: vi.fn() });
     expect((await call("a")).status).toBe(500);
     await client.policies.delete("api");
     await client.policies.put("api", { max: 5, window: "1m" });

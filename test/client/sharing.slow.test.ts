@@ -50,7 +50,7 @@ it("counts distinct IDs and a peak in a shared request, whose results name their
   takeLines();
   const results = await Promise.all([
     ...["ada", "bob", "ada"].map((event) => client.limit({ policy: "mau", subject: "acme", event })),
-    ...[8, 3].map((cost) => client.limit({ policy: "seats", subject: "acme", cost })),
+    ...[8, 3].map((cost) => client.limit({ policy: "seats", subject: "acme", cost, event: `r${cost}` })),
   ]);
   expect(takeLines()).toEqual([CALLS]);
   expect(results.map(({ measure, allowed, used }) => `${measure} ${allowed} ${used}`)).toEqual([

@@ -30,7 +30,7 @@ async function open(context: TestContext, address: string) {
     ...["ada", "bob", "ada", "eve"].map((event) => ({ policy: "mau", subject: "acme", event })),
     ...[4, 3, 8].map((by, at) => ({ policy: "seats", subject: "acme", event: `r${at}`, by })),
   ]);
-  await client.limit({ policy: "seats", subject: "acme", cost: 12 });
+  await client.limit({ policy: "seats", subject: "acme", cost: 12, event: "r3" });
   const { page } = await stage.open(node.url + address);
   return { page, go: (next: string) => page.goto(node.url + next) };
 }

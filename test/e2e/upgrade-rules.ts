@@ -214,7 +214,7 @@ export const RULES: readonly Rule[] = [
     "allowed at 8",
     (s) => [
       putOwnPolicy(s, { max: 10, measure: "peak" }),
-      ...[5, 8, 6].map((cost) => checkOwnPolicy(s, { cost })),
+      ...[5, 8, 6].map((cost) => checkOwnPolicy(s, { cost, event: `reading-${cost}` })),
     ],
     summarizeCheck,
   ),

@@ -117,7 +117,7 @@ it.for(["INCR @", "INCRBY @ 5", "SET @ 1", "DEL @", "INCR @~1"])(
   async (command) => {
     const { api, send } = await start();
     await api.put("seats", { max: 10, per: "month", measure: "peak" });
-    const { key } = await api.limit({ policy: "seats", subject: "acme", cost: 4 });
+    const { key } = await api.limit({ policy: "seats", subject: "acme", cost: 4, event: "r1" });
     const counters = await api.counters();
     expect(await send(command.replace("@", String(key)))).toMatch(/^-POLICY_CONFLICT /);
     expect(await api.counters()).toEqual(counters);

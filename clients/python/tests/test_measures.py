@@ -14,6 +14,7 @@ pytestmark = pytest.mark.anyio
 
 Measure = Literal["distinct", "peak"]
 MEASURES = pytest.mark.parametrize("measure", ["distinct", "peak"])
+COSTS = pytest.mark.parametrize("cost", [0, 1])
 
 
 def create_policy(client: Client, name: str, measure: Measure) -> str:
@@ -33,7 +34,8 @@ async def test_concurrent_logins_count_each_user_once(
 def test_put_policy_keeps_an_omitted_measure(client: Client, name: str) -> None:
     policy = create_policy(client, name, "peak")
     assert client.put_policy(policy, max=9, per="month")["measure"] == "peak"
-    assert [client.limit(policy, "acme", cost=cost)["used"] for cost in [4, 3, 8]] == [4, 4, 8]
+    results = [client.limit(policy, "acme", cost=cost, event=f"r{cost}") for cost in [4, 3, 8]]
+    assert [result["used"] for result in results] == [4, 4, 8]
 
 
 @MEASURES
@@ -45,15 +47,16 @@ def test_a_reservation_is_refused(client: Client, name: str, measure: Measure) -
 
 @KINDS
 @MEASURES
+@COSTS
 async def test_asgi_refuses_a_measure(
-    client: Client, aclient: AsyncClient, name: str, kind: str, measure: Measure
+    client: Client, aclient: AsyncClient, name: str, kind: str, measure: Measure, cost: int
 ) -> None:
     policy = create_policy(client, name, measure)
-    site = Site(aclient, kind, policy=["api", policy], fail="open")
+    site = Site(aclient, kind, policy=["api", policy], fail="open", cost=cost)
     for customer in [name, "later"]:
         with pytest.raises(Refused, match="POLICY_CONFLICT"):
             await site.get(customer)
-    assert client.limit(policy, "later", cost=0)["used"] == 0
+        assert client.limit(policy, customer, cost=0)["used"] == 0
 
 
 def create_site(client: Client, policy: str, **options: Any) -> Any:
@@ -67,18 +70,19 @@ def create_site(client: Client, policy: str, **options: Any) -> Any:
 
 
 @MEASURES
-def test_a_threaded_server_refuses_a_measure(client: Client, name: str, measure: Measure) -> None:
+@COSTS
+def test_a_threaded_server_refuses_a_measure(client: Client, name: str, measure: Measure, cost: int) -> None:
     policy = create_policy(client, name, measure)
-    site = create_site(client, policy, fail="open")
+    site = create_site(client, policy, fail="open", cost=cost)
     for customer in ["first", "later"]:
         with pytest.raises(Refused, match="POLICY_CONFLICT"):
             site.get(f"/?customer={customer}")
-    assert client.limit(policy, "later", cost=0)["used"] == 0
+        assert client.limit(policy, customer, cost=0)["used"] == 0
 
 
 def test_requests_are_served_once_the_policy_is_replaced(client: Client, name: str) -> None:
     policy = create_policy(client, name, "peak")
-    site = create_site(client, policy, cost=0)
+    site = create_site(client, policy)
     with pytest.raises(Refused, match="POLICY_CONFLICT"):
         site.get("/?customer=acme")
     client.delete_policy(policy)

@@ -61,7 +61,8 @@ export const limitCommand = command({
     "Counts one call if it fits the limit, and prints how much is left. Exits with 4 if the call does not fit.",
     "With a SUBJECT, NAME is a policy (see raftally policy). Without one, NAME is a key, and --max with " +
       "--window or --per is the rule.",
-    "If the policy has the measure distinct, --event is the ID to count. A known ID is always allowed.",
+    "If the policy has the measure distinct, --event is the ID to count. A known ID is always allowed. " +
+      "If it has the measure peak, each reading needs its own --event.",
     "In a script, put -- before NAME, so that a SUBJECT such as --help is not read as an option.",
   ],
   positionals: ["NAME", "[SUBJECT]"],

@@ -5,11 +5,10 @@ import type { RaftallyClient } from "../client.ts";
 import { ISOLATES_REQUESTS } from "../connection/runtime.ts";
 import { describeType, type Int64, int64, milliseconds } from "../encoding/checks.ts";
 import { CALLBACK, CHECKED_LATER, DEFINED, type Fields, Shape } from "../encoding/shape.ts";
-import { RaftallyError } from "../errors.ts";
+import { RaftallyError, Refused } from "../errors.ts";
 import type { LimitResult, LimitVerdict } from "../limiter/limit.ts";
 import { type CheckOutcome, CheckQueue } from "./check-queue.ts";
 import type { Lease } from "./lease.ts";
-import { MeasureGuard } from "./measure-guard.ts";
 import { outliveRequest } from "./response-end.ts";
 
 type FromRequest<Args extends unknown[], T> = (...args: Args) => T | Promise<T>;
@@ -94,7 +93,6 @@ export function requestLimiter<Args extends unknown[]>(
   const timeoutMs = milliseconds("timeoutMs", options.timeoutMs ?? 250);
   const pauseMs = milliseconds("pauseMs", options.pauseMs ?? 1_000);
   const queue = new CheckQueue(client, { fail, timeoutMs, pauseMs });
-  const measures = new MeasureGuard(client, timeoutMs);
   const unavailable: Decision = {
     headers: { "Retry-After": `${Math.ceil(pauseMs / 1_000)}` },
     refusal: { status: 503, text: "Service unavailable\n" },
@@ -136,11 +134,9 @@ export function requestLimiter<Args extends unknown[]>(
     amount: bigint,
     args: Args,
   ): Promise<Decision> => {
-    const failure = measures.hasRefused(names) ? await measures.recheck(names, who) : undefined;
-    if (failure !== undefined) return decide(failure, names, args);
     const checking = queue.check(names, who, amount);
     if (ISOLATES_REQUESTS && queue.hasSlots(names)) outliveRequest(args, checking);
-    const outcome = measures.inspect(names, await checking);
+    const outcome = amount === 0n ? refuseMeasure(await checking) : await checking;
     return outcome.lease ? decideWithSlot(outcome, outcome.lease, names, args) : decide(outcome, names, args);
   };
   const missingSubject = sharedSubject();
@@ -158,6 +154,13 @@ export function requestLimiter<Args extends unknown[]>(
     const key = JSON.stringify([`${amount}`, who, ...[...names].sort()]);
     return checkOnce(identify(...args), key, () => check(names, who, amount, args));
   };
+}
+
+/** The cluster itself refuses a positive cost for a policy with a measure, because the check has no `event`. */
+function refuseMeasure(outcome: CheckOutcome): CheckOutcome {
+  if (!("result" in outcome && asList(outcome.result).limits?.some(({ measure }) => measure))) return outcome;
+  const error = new Refused("POLICY_CONFLICT", "Middleware cannot check a policy with a measure.", []);
+  return { ...outcome, kind: "misconfigured", error };
 }
 
 /** A request's second pass with the same key repeats the first decision, without its headers and its slot. */

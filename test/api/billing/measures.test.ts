@@ -14,10 +14,11 @@ async function start({ onTestFinished }: TestContext, measure: string | undefine
   const api = new UsageBench();
   onTestFinished(() => api.service.telemetry.close());
   await api.put("tokens", { max: 2, ...MONTHLY, measure, ...settings });
+  let readings = 0;
   return {
     api,
     visit: (event: string, others: object = {}) => api.limit({ ...ACME, event, ...others }),
-    reach: (cost: number) => api.limit({ ...ACME, cost }),
+    reach: (cost: number) => api.limit({ ...ACME, cost, event: `reading-${++readings}` }),
     rows: (parameters = "") => api.usage(`&since=2029-01-01T00:00:00Z${parameters}`),
   };
 }
@@ -123,10 +124,10 @@ describe("the measure distinct", () => {
   });
 
   it("needs an ID and the amount 1, except for a check that costs nothing", async (context) => {
-    const { api, reach } = await start(context, "distinct");
+    const { api } = await start(context, "distinct");
     expect(await api.refusal("POST", "/v1/limit", ACME)).toBe("POLICY_CONFLICT");
     for (const by of [0, 2]) expect(await api.tryRecord("ada", by)).toMatchObject({ code: "EVENT_CONFLICT" });
-    expect(await reach(0)).toMatchObject({ allowed: true, used: 0 });
+    expect(await api.limit({ ...ACME, cost: 0 })).toMatchObject({ allowed: true, used: 0 });
   });
 
   it("bills an ID under its first label, from the allowance, a grant and overage", async (context) => {
@@ -255,14 +256,19 @@ describe("the measure peak", () => {
     expect(await rows()).toMatchObject([{ used: 4 }, { key: "tokens:acme:2030-03", used: 0 }]);
   });
 
-  it("can be checked beside another limit without an event", async (context) => {
+  it("needs an ID for a reading, and records nothing without one", async (context) => {
     const { api } = await start(context, "peak");
-    const limits = [
-      { ...ACME, cost: 2 },
-      { key: "calls", max: 9 },
-    ];
-    await api.limit({ limits });
-    expect(await api.limit({ limits })).toMatchObject({ allowed: true, limits: [{ used: 2 }, { used: 2 }] });
+    const limits = [{ key: "calls", max: 9 }, ACME];
+    for (const body of [ACME, { ...ACME, dryRun: true }, { limits }])
+      expect(await api.refusal("POST", "/v1/limit", body)).toBe("POLICY_CONFLICT");
+    expect(await api.counters()).toEqual({});
+  });
+
+  it("needs no ID for a refund, or for a check that costs nothing", async (context) => {
+    const { api } = await start(context, "peak");
+    await api.record("r1", 2);
+    const results = [await api.limit({ ...ACME, cost: 0 }), await api.limit({ ...ACME, cost: -1 })];
+    expect(results).toMatchObject([{ used: 2 }, { used: 1 }]);
   });
 
   it("ignores a hold that the counter got while its policy was deleted", async (context) => {

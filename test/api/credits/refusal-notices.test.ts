@@ -160,8 +160,8 @@ describe("in a policy with a measure", () => {
 
   it("a refused reading stores a notice whose cost is its excess over the peak", async () => {
     const api = await CreditBench.start({ max: 10, measure: "peak", notifyAt: [100] });
-    await check(api, { cost: 8 });
-    for (const cost of [12, 13]) await expectRefusal(check(api, { cost }));
+    await check(api, { cost: 8, event: "r8" });
+    for (const cost of [12, 13]) await expectRefusal(check(api, { cost, event: `r${cost}` }));
     expect(await readRefusals(api)).toMatchObject([{ cost: 4, remaining: 2, used: 8, limit: 10 }]);
   });
 

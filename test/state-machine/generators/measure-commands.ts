@@ -29,6 +29,7 @@ export class MeasureDrawer {
   readonly #measures: ReadonlyMap<string, Measure>;
   /** The user that has replaced each event's ID, so that a redelivery stays one. */
   readonly #users = new Map<string, string>();
+  #readings = 0;
 
   constructor(prng: Prng) {
     this.#prng = prng;
@@ -78,7 +79,8 @@ export class MeasureDrawer {
     const measured = check.limits.find((limit) => this.#findMeasure(limit) !== undefined);
     if (measured === undefined) return check;
     if (check.isUsage) return { ...check, limits: check.limits.map((limit) => this.#adaptLimit(limit)) };
-    const isAlone = measured.event !== undefined || this.#findMeasure(measured) === "distinct";
+    const isAlone =
+      measured.event !== undefined || measured.cost > 0n || this.#findMeasure(measured) === "distinct";
     return { kind: "limit", limits: isAlone ? [this.#adaptLimit(measured)] : check.limits };
   }
 
@@ -89,7 +91,10 @@ export class MeasureDrawer {
   #adaptLimit(limit: Limit): Limit {
     const measure = this.#findMeasure(limit);
     if (measure === undefined) return limit;
-    if (measure === "peak") return { ...limit, label: undefined };
+    if (measure === "peak") {
+      const event = limit.event ?? (limit.cost > 0n ? `reading-${++this.#readings}` : undefined);
+      return { ...limit, event, label: undefined };
+    }
     if (limit.cost < 0n) return { ...limit, cost: -1n };
     const drawn = `user-${this.#prng.between(1, USERS)}`;
     const event = limit.event === undefined ? drawn : this.#users.getOrInsert(limit.event, drawn);

@@ -962,6 +962,8 @@ export class NaiveLimiter {
       if (typeof opened === "string") return refusal(opened, position);
       const misfit = refuseForMeasure(opened.measure, check, limit);
       this.#note("checks that a measure cannot take", misfit === "POLICY_CONFLICT");
+      const lacksId = opened.measure === "peak" && limit.event === undefined && limit.cost > 0n;
+      this.#note("readings without an ID refused", lacksId && misfit !== undefined);
       this.#note("amounts or labels that a measure cannot take", misfit === "EVENT_CONFLICT");
       if (misfit !== undefined) return refusal(misfit, position);
       const { kind, name, payer = name } = opened.account;

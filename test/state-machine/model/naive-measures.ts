@@ -11,6 +11,7 @@ export const MEASURE_CASES = [
   "known IDs allowed",
   "readings that raised the peak",
   "readings below the peak",
+  "readings without an ID refused",
   "checks that a measure cannot take",
   "amounts or labels that a measure cannot take",
   "direct writes to a measure refused",
@@ -37,9 +38,9 @@ export function refuseForMeasure(
   const { cost, event, label } = limit;
   if (check.hold || check.change || check.resets || (event !== undefined && check.limits.length > 1))
     return "POLICY_CONFLICT";
+  if (event === undefined && cost > 0n) return "POLICY_CONFLICT";
   if (measure === "peak") return label === undefined ? undefined : "EVENT_CONFLICT";
-  if (event === undefined) return cost > 0n ? "POLICY_CONFLICT" : undefined;
-  return cost === 0n || cost > 1n ? "EVENT_CONFLICT" : undefined;
+  return event !== undefined && (cost === 0n || cost > 1n) ? "EVENT_CONFLICT" : undefined;
 }
 
 /** How much a call changes the recorded usage. */

@@ -15,8 +15,6 @@ import { READ_ERRORS } from "../../steps/read.ts";
 
 const HEADER_NAME = /^[A-Za-z0-9][\w-]{0,99}$/;
 
-const HAS_MEASURE = "This policy has a measure, but a gateway sends neither IDs nor readings.";
-
 const TOKEN: Parameter = {
   name: "Raftally-Token",
   in: "header",
@@ -94,11 +92,9 @@ export const gateRequest = route({
     let slotId: string | undefined;
     const response = await performLimit(
       call,
-      { operation: { kind: "limit", limits: [limit] }, countsOnlySums: true },
+      { operation: { kind: "limit", limits: [limit] } },
       node,
       (checked) => {
-        if (checked.verdicts[0]?.measure !== undefined)
-          return problemResponse("GATEWAY_MISCONFIGURED", { detail: HAS_MEASURE }, call.requestId());
         if (!checked.verdicts.some(isConcurrent))
           return respondToGateway(policy, checked, Number(refusal), call.requestId());
         slotId = checked.verdicts[0]?.slot?.id;

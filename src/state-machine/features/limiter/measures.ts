@@ -24,6 +24,10 @@ const NEEDS_ID: CommandRefusal = {
   code: "POLICY_CONFLICT",
   detail: "The policy has the measure distinct, so a check needs event, the ID that it counts.",
 };
+const NEEDS_READING_ID: CommandRefusal = {
+  code: "POLICY_CONFLICT",
+  detail: "The policy has the measure peak, so a check needs event. Give each reading an ID of its own.",
+};
 const ONLY_ONE: CommandRefusal = {
   code: "EVENT_CONFLICT",
   detail: "The policy has the measure distinct, so the amount must be 1, or negative for a refund.",
@@ -60,7 +64,11 @@ class PeakMeter extends QuotaMeter {
   readonly measure: Measure = "peak";
 
   refuse(check: Check, limit: Limit): CommandRefusal | undefined {
-    return refuseCheck(check, limit) ?? (limit.label === undefined ? undefined : NO_LABEL);
+    const refusal = refuseCheck(check, limit);
+    if (refusal !== undefined) return refusal;
+    // Middleware and gateways send no event, and their costs are no readings.
+    if (limit.event === undefined && limit.cost > 0n) return NEEDS_READING_ID;
+    return limit.label === undefined ? undefined : NO_LABEL;
   }
 
   override amount(call: Call): bigint | undefined {
