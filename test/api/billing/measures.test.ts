@@ -384,6 +384,20 @@ describe.for(MEASURES)("a policy with the measure %s", (measure) => {
     expect(await rows()).toMatchObject([{ granted: 2 }, { used: 0 }]);
   });
 
+  it("claws a grant back from each usage row into that row's own allowance", async (context) => {
+    const { api, rows } = await start(context, measure);
+    await api.put("tokens/subjects/acme/grants/g", { amount: 20 });
+    await api.passTo("2030-01-28T10:02:00Z");
+    await use(api, 12);
+    await subscribeLate(api, "2030-01-28T10:05:00Z");
+    await api.passTo("2030-01-28T11:00:00Z");
+    await use(api, 12);
+    await api.put("tokens/subjects/acme", { max: 12 });
+    const { rebilled } = await api.ok("DELETE", `${SUBJECT}/grants/g?rebill=true`);
+    expect(rebilled).toEqual({ amount: 4, overage: 0 });
+    expect(await rows()).toMatchObject(Array(2).fill({ included: 12, granted: 0, overage: 0 }));
+  });
+
   it("bills a period again after a mistaken max, and after a void with rebill", async (context) => {
     const { api, rows } = await start(context, measure, { max: 100 });
     await use(api, 5);

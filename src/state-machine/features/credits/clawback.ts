@@ -55,8 +55,10 @@ export function planClawback(
       last,
       amount: drawn - spilled - due,
     };
+    // With a measure, each fragment has its own allowance.
+    const elsewhere = owner.policy.settings.measure === undefined ? 0n : included;
     const usage = [own, { first: until, last: until, amount: spilled }].map((span) => {
-      const covered = lesser(span.amount, greater(0n, balance.roomAt(span.first) - included));
+      const covered = lesser(span.amount, greater(0n, balance.roomAt(span.first) - included + elsewhere));
       included += covered;
       return { ...span, covered };
     });
