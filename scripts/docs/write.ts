@@ -12,7 +12,7 @@ import { generatedWire, WIRE_FILE } from "./client-wire.ts";
 import { writeDiagrams } from "./diagrams.ts";
 import { generatedPython } from "./python-types.ts";
 
-/** The expected content of the two pages of the API reference. */
+/** The expected content of each page of the API reference, by its path in the repository. */
 export function generatedApi(): ReturnType<typeof apiReference> {
   const manifest = readFileSync(new URL("../../package.json", import.meta.url), "utf8");
   const { version } = JSON.parse(manifest) as { readonly version: string };
@@ -36,15 +36,9 @@ export function generatedRedis(): string {
 }
 
 export const REDIS_FILE: string = fileURLToPath(new URL("../../docs/reference/redis.md", import.meta.url));
-export const API_FILE: string = fileURLToPath(new URL("../../docs/reference/api.md", import.meta.url));
-export const OTHER_API_FILE: string = fileURLToPath(
-  new URL("../../docs/reference/api-other.md", import.meta.url),
-);
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
-  const { main, other } = generatedApi();
-  writeFileSync(API_FILE, main);
-  writeFileSync(OTHER_API_FILE, other);
+  for (const [file, text] of generatedApi()) writeFileSync(new URL(`../../${file}`, import.meta.url), text);
   writeFileSync(REDIS_FILE, generatedRedis());
   writeFileSync(CLI_FILE, generatedCli());
   writeFileSync(WIRE_FILE, generatedWire());

@@ -7,7 +7,7 @@
  *     await server.close(3_000); // stop accepting, let requests in flight finish for up to 3 s, close
  *
  * Each route is one declaration in routes/ (see route.ts). Its validation, its permission check, the help at `/`,
- * /openapi.json, /docs and docs/reference/api.md all follow from that declaration. To add a route, declare it in a file of routes/ and
+ * /openapi.json, /docs and the API reference all follow from that declaration. To add a route, declare it in a file of routes/ and
  * append it to the list at the end of that file.
  *
  * server.ts reads a request from the socket, and app.ts finds its route. gate.ts checks the origin and the rate limit, and

@@ -136,6 +136,25 @@ describe("the manual", { timeout: 120_000 }, () => {
     expect((await fetch(`${root}/docs/how-to/rate-limits/`)).status).toBe(404);
   });
 
+  it("leads from an anchor of the API reference's first page to the page that has the route", async (context) => {
+    const { page, complaints } = await visit(context, "/docs/reference/api#setCounter");
+    await page.waitForURL(`${root}/docs/reference/api-counters#put-v1counterskey`);
+    await page.goto(`${root}/docs/reference/api#conventions`);
+    expect(await page.locator(".forward a:visible").count()).toBe(0);
+    await page.evaluate(() => location.assign("#usagerow"));
+    await page.waitForURL(`${root}/docs/reference/api-usage#usagerow`);
+    await page.goBack();
+    expect([page.url(), complaints]).toEqual([`${root}/docs/reference/api#conventions`, []]);
+  });
+
+  it("with JavaScript disabled shows a link to the page that has the route", async (context) => {
+    const page = await (await start(context)).newPage({ javaScriptEnabled: false });
+    onTestFinished(() => page.close());
+    await page.goto(`${root}/docs/reference/api#post-v1batch`);
+    await page.locator(".forward a:visible").click();
+    await page.waitForURL(`${root}/docs/reference/api-batches#post-v1batch`);
+  });
+
   it("does not fuzzy-match short search words, and labels results that are only fuzzy matches", async (context) => {
     const { page } = await visit(context, "/docs/errors");
     await page.keyboard.press("/");

@@ -145,6 +145,31 @@ function highlight(code: string, language: string): string {
   return html;
 }
 
+export interface Heading {
+  readonly words: string;
+  /** The id in `{#id}`, if the heading ends with one. */
+  readonly givenId: string | undefined;
+  readonly gitHubId: string;
+  /** The offsets at which the heading's line starts and ends. */
+  readonly start: number;
+  readonly end: number;
+}
+
+/** Returns the headings of a page, including its title, with the ids that `renderMarkdown` gives them. */
+export function listHeadings(markdown: string): readonly Heading[] {
+  const ids = new Set(["main"]);
+  // Code blocks are matched too, so that a comment in one does not count as a heading.
+  return [...markdown.matchAll(/^ *```[\s\S]*?^ *```|^#+ (.*?)(?: \{#(.+)\})?$/gm)]
+    .filter((match) => match[1])
+    .map(({ 0: line, 1: words = "", 2: givenId, index }) => ({
+      words,
+      givenId,
+      gitHubId: claimId(headingAnchor(words), ids),
+      start: index,
+      end: index + line.length,
+    }));
+}
+
 /** Numbers a repeated id as GitHub does: `logs`, `logs-1`, `logs-2`. */
 export function claimId(wanted: string, ids: Set<string>): string {
   let id = wanted;

@@ -1,17 +1,24 @@
 /** The API reference and the error reference as Markdown, with `{#id}` after the headings that other pages link to. */
 
+import { posix } from "node:path";
 import { ERRORS, type ErrorCode, type ErrorInfo } from "../../base/index.ts";
 import { errorAnchor, problemType } from "../http/problem.ts";
+import { linkPages } from "./api-anchors.ts";
+import {
+  API_FILE,
+  type Chapter,
+  FEATURE_PAGES,
+  type FeaturePage,
+  listChapters,
+  placeSchemas,
+} from "./api-pages.ts";
 import { EXPLANATIONS } from "./docs-errors.ts";
-import { headingAnchor } from "./docs-html.ts";
 import { schemaSections } from "./docs-schemas.ts";
 import {
   curlLine,
   formatExamples,
   listErrorCodes,
   listResponses,
-  listRoutes,
-  openingOf,
   type RouteEntry,
   referenceName,
   schemaLink,
@@ -25,9 +32,6 @@ import { ANY_HEADERS } from "./response-headers.ts";
 const CHAPTER_TITLES: Readonly<Record<string, string>> = {
   "Forms of other services": "Compatibility routes",
 };
-
-/** The tags of the routes that are on the second page of the reference. */
-const OTHER_TAGS: readonly string[] = ["Forms of other services", "Pages"];
 
 const PAGE_DEFAULTS: readonly string[] = [
   "**200** Body: `text/html`.",
@@ -45,62 +49,100 @@ const ERROR_GROUPS: Readonly<Record<string, readonly ErrorCode[]>> = {
 };
 
 /**
- * The two pages of the API reference without their titles, for both /docs and the files in docs/reference.
+ * Returns the pages of the API reference by file, for both /docs and docs/reference.
  * @param base - the URL of the node in the example commands.
+ * @param errors - the text of the first page's last section.
  */
 export function apiMarkdown(
   document: OpenApiDocument,
   base: string,
-): { readonly main: string; readonly other: string } {
-  const chapters = (isOther: boolean): readonly string[] =>
-    document.tags
-      .filter(({ name }) => OTHER_TAGS.includes(name) === isOther)
-      .flatMap(({ name, description }) => [
-        `## ${CHAPTER_TITLES[name] ?? name} {#chapter-${name.toLowerCase().replaceAll(" ", "-")}}`,
-        description,
-        ...(name === "Pages"
-          ? ["A route that names no response or no errors has these:", ...PAGE_DEFAULTS]
-          : []),
-        ...listRoutes(document, name)
-          .flatMap((entry) => operationParts(document, entry, base))
-          .filter((part) => name !== "Pages" || !PAGE_DEFAULTS.includes(part)),
-      ]);
-  const mainRoutes = joinParts(chapters(false));
-  const otherRoutes = joinParts(chapters(true));
-  const schemas = Object.entries(document.components.schemas);
-  const isOther = (name: string): boolean =>
-    otherRoutes.includes(schemaLink(name)) && !mainRoutes.includes(schemaLink(name));
-  const sections = [
-    ...schemaSections(schemas.sort(([one], [other]) => Number(isOther(one)) - Number(isOther(other)))),
-  ];
-  const main = joinParts([
-    openingOf(document),
-    mainRoutes,
-    "## Other routes",
+  errors: string,
+): ReadonlyMap<string, string> {
+  const routeTexts = new Map(FEATURE_PAGES.map((page) => [page.file, routesText(document, page, base)]));
+  const schemaFiles = placeSchemas(document, routeTexts);
+  const schemasText = (file: string): string => {
+    const schemas = Object.entries(document.components.schemas).filter(
+      ([name]) => schemaFiles.get(name) === file,
+    );
+    return joinParts([
+      `## Schemas${file === API_FILE ? " {#forms}" : ""}`,
+      "A question mark after a name marks an optional field. `int64` is a signed 64-bit integer, and `uint` is an integer of at least 0.",
+      ...schemaSections(schemas).values(),
+    ]);
+  };
+  return linkPages(
+    new Map([
+      [API_FILE, firstPage(document, schemasText(API_FILE), errors)],
+      ...routeTexts.entries().map(([file, text]) => [file, joinParts([text, schemasText(file)])] as const),
+    ]),
+  );
+}
+
+function firstPage(document: OpenApiDocument, schemas: string, errors: string): string {
+  return joinParts([
+    "# HTTP API",
+    `This page lists the routes of ${document.info.title}'s HTTP API, and describes what they have in common. Every node also ` +
+      "serves the reference as an OpenAPI 3.1 document at `/openapi.json`.",
+    "## Routes",
+    ...["clients", "operators"].flatMap((readers) => [
+      `### For ${readers}`,
+      ...FEATURE_PAGES.filter((page) => page.readers === readers).map((page) => routeList(document, page)),
+    ]),
+    "### Other routes",
     "[Compatibility and page routes](api-other.md) describes the routes for scripts written for other counter services, and the routes of the dashboard and this manual.",
+    "## Conventions",
+    document.info.description,
     "## Parameters",
     "Several routes accept the following parameters.",
     [...sharedParameters(document).values()].map(parameterLine).join("\n"),
     `Any response can have the headers ${codeList(ANY_HEADERS)}.`,
-    "## Schemas {#forms}",
-    "A question mark after a name marks an optional field. `int64` is a signed 64-bit integer, and `uint` is an integer of at least 0.",
-    ...sections.filter(([name]) => !isOther(name)).map(([, text]) => text),
+    schemas,
     "## Error groups",
     "A route that names a group can respond with each error of the group.",
     Object.entries(ERROR_GROUPS)
       .map(([name, codes]) => `- *${name}*: ${codes.map(errorLink).join(", ")}`)
       .join("\n"),
+    "## Errors",
+    errors,
   ]);
-  const other = joinParts([
-    "The conventions, shared parameters and errors of the [HTTP API](api.md) also apply to these routes.",
-    otherRoutes,
-    "## Schemas of these routes",
-    ...sections.filter(([name]) => isOther(name)).map(([, text]) => text),
+}
+
+function routeList(document: OpenApiDocument, page: FeaturePage): string {
+  const items = listChapters(document, page)
+    .flatMap(({ routes }) => routes)
+    .map(({ method, path, operation: { operationId, summary, "x-needs": needs } }) => {
+      const note = needs === undefined ? "" : ` (requires \`${needs}\`)`;
+      return `- [\`${method} ${path}\`](#${operationId}): ${summary}${note}`;
+    });
+  const topic = page.title.replace(/^.*: (.)/, (_, initial: string) => initial.toUpperCase());
+  return `**[${topic}](${posix.basename(page.file)})**\n\n${items.join("\n")}`;
+}
+
+/** Returns a feature's page without its schemas. */
+function routesText(document: OpenApiDocument, page: FeaturePage, base: string): string {
+  return joinParts([
+    `# ${page.title}`,
+    page.introduction ?? "",
+    "The [conventions](#conventions), [shared parameters](#parameters) and [errors](#errors) of the HTTP API apply to these routes.",
+    ...listChapters(document, page).flatMap((chapter) => chapterParts(document, chapter, base)),
   ]);
-  const linked = other.replace(/\]\(#([^)]+)\)/g, (link, id: string) =>
-    other.includes(`{#${id}}`) ? link : `](api.md#${headingAnchor(id.replace(/^form-/, ""))})`,
-  );
-  return { main, other: linked };
+}
+
+function chapterParts(document: OpenApiDocument, { tag, routes }: Chapter, base: string): readonly string[] {
+  const parts = routes.flatMap((entry) => operationParts(document, entry, base));
+  if (tag === undefined) return ["## Routes", ...parts];
+  const { name, description } = tag;
+  const opening = [
+    `## ${CHAPTER_TITLES[name] ?? name} {#chapter-${name.toLowerCase().replaceAll(" ", "-")}}`,
+    description,
+  ];
+  if (name !== "Pages") return [...opening, ...parts];
+  return [
+    ...opening,
+    "A route that names no response or no errors has these:",
+    ...PAGE_DEFAULTS,
+    ...parts.filter((part) => !PAGE_DEFAULTS.includes(part)),
+  ];
 }
 
 function joinParts(parts: readonly string[]): string {

@@ -145,6 +145,14 @@ function applyTheme(choice) {
   }
 }
 
+/** Follows the link that stands in for a heading on another page. See `forwardingHtml` in api-anchors.ts. */
+function forward() {
+  const target = document.getElementById(location.hash.slice(1));
+  if (target instanceof HTMLAnchorElement && target.matches(".forward a")) location.replace(target.href);
+}
+
+forward();
+addEventListener("hashchange", forward);
 applyTheme();
 select(".theme").onclick = () =>
   applyTheme(getComputedStyle(document.body).colorScheme === "dark" ? "light" : "dark");

@@ -1,6 +1,6 @@
 /** Splits a page into sections for the search. Rendering every page instead would take seconds, and much memory. */
 
-import { claimId, headingAnchor } from "./docs-html.ts";
+import { listHeadings } from "./docs-html.ts";
 
 export interface SearchEntry {
   /** The path and the anchor, without the leading slash. */
@@ -20,15 +20,10 @@ function plainText(markdown: string): string {
 }
 
 export function splitSections(path: string, markdown: string): readonly SearchEntry[] {
-  // Code blocks are matched too, so that a comment in one does not count as a heading.
-  const headings = [...markdown.matchAll(/^ *```[\s\S]*?^ *```|^#+ (.*?)(?: \{#(.+)\})?$/gm)].filter(
-    (match) => match[1],
-  );
-  const ids = new Set(["main"]);
-  const page = plainText(headings[0]?.[1] ?? "");
-  return headings.map(({ 0: line, 1: words = "", 2: givenId, index }, position) => {
-    const gitHubId = claimId(headingAnchor(words), ids);
-    const text = plainText(markdown.slice(index + line.length, headings[position + 1]?.index));
+  const headings = listHeadings(markdown);
+  const page = plainText(headings[0]?.words ?? "");
+  return headings.map(({ words, givenId, gitHubId, end }, position) => {
+    const text = plainText(markdown.slice(end, headings[position + 1]?.start));
     if (position === 0) return { id: path.slice(1), page, heading: "", text };
     return { id: `${path.slice(1)}#${givenId ?? gitHubId}`, page, heading: plainText(words), text };
   });

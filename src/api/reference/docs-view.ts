@@ -16,38 +16,13 @@ export interface RouteEntry {
   readonly operation: OperationObject;
 }
 
-/** Returns every operation with the given tag, in the document's order. Each tag is one chapter of the reference. */
+/** Returns every operation with the given tag, in the document's order. */
 export function listRoutes(document: OpenApiDocument, tag: string): readonly RouteEntry[] {
   return Object.entries(document.paths).flatMap(([path, item]) =>
     Object.entries(item)
       .filter(([, operation]) => operation.tags.includes(tag))
       .map(([method, operation]) => ({ method: method.toUpperCase(), path, operation })),
   );
-}
-
-/** The heading and the tags of each list of routes at the start of the reference. */
-const READERS: readonly (readonly [reader: string, tags: readonly string[]])[] = [
-  ["For clients", ["Counting", "Limiting", "Metering", "Reading", "Watching"]],
-  ["For operators", ["Cluster", "Access", "Health and metrics"]],
-];
-
-/** The start of the reference, as Markdown: the lists of routes, and the conventions that apply to all of them. */
-export function openingOf(document: OpenApiDocument): string {
-  const lists = READERS.map(([reader, tags]) => {
-    const items = tags
-      .flatMap((tag) => listRoutes(document, tag))
-      .map(
-        (entry) =>
-          `- [\`${entry.method} ${entry.path}\`](#${entry.operation.operationId}): ${summaryOf(entry)}`,
-      );
-    return `### ${reader}\n\n${items.join("\n")}`;
-  });
-  return ["## Routes", ...lists, "## Conventions", document.info.description].join("\n\n");
-}
-
-function summaryOf({ operation }: RouteEntry): string {
-  const needs = operation["x-needs"];
-  return needs === undefined ? operation.summary : `${operation.summary} (requires \`${needs}\`)`;
 }
 
 interface Field {

@@ -8,8 +8,6 @@ import { lexer, type Token, type Tokens } from "marked";
 const ROOT = new URL("../../../", import.meta.url);
 
 const INDEX_FILE = "docs/README.md";
-export const API_FILE = "docs/reference/api.md";
-export const OTHER_API_FILE = "docs/reference/api-other.md";
 export const DIAGRAMS_FILE = "docs/diagrams.json";
 
 /**

@@ -1,18 +1,14 @@
 /** The pages below /docs: complete, linked, escaped, and without external resources. */
 
 import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { diagramSources } from "../../../scripts/docs/diagrams.ts";
-import {
-  API_FILE,
-  generatedApi,
-  generatedRedis,
-  OTHER_API_FILE,
-  REDIS_FILE,
-} from "../../../scripts/docs/write.ts";
+import { generatedApi, generatedRedis, REDIS_FILE } from "../../../scripts/docs/write.ts";
 import { ERRORS_PATH, problemType } from "../../../src/api/http/problem.ts";
 import type { Api } from "../../../src/api/index.ts";
+import { API_FILE, FEATURE_PAGES } from "../../../src/api/reference/api-pages.ts";
 import { renderMarkdown } from "../../../src/api/reference/docs-html.ts";
 import { apiMarkdown } from "../../../src/api/reference/docs-markdown.ts";
 import { ManualPages } from "../../../src/api/reference/docs-page.ts";
@@ -24,14 +20,19 @@ import type { JsonSchema, OpenApiDocument } from "../../../src/api/reference/ope
 import { pathTemplate } from "../../../src/api/route.ts";
 import { SCHEME } from "../../../src/api/steps/forward.ts";
 import { ERRORS, type ErrorCode } from "../../../src/base/index.ts";
+import { ROOT } from "../../repo/docs/blocks.ts";
 import { findManualProblems, idsOf, manualPages } from "../../repo/docs/crawl.ts";
+import { requires } from "../../support/capability.ts";
+import { checkOutRelease, RELEASE_3_0 } from "../../support/released.ts";
 import { DOCUMENT } from "../kits/contract.ts";
 import { expectRefusal, get, makeBench } from "../kits/kit.ts";
 import { OPERATIONS } from "../kits/operations-list.ts";
 
 const PAGES = [...manualPages(), ERRORS_PATH, "/docs/", "/docs/machines", "/docs/security", "/docs/metrics"];
 const DOCS_API = "/docs/reference/api";
+const COUNTERS_API = "/docs/reference/api-counters";
 const OTHER_API = "/docs/reference/api-other";
+const FEATURE_PATHS = FEATURE_PAGES.map(({ file }) => `/${file.replace(/\.md$/, "")}`);
 const CODES = Object.keys(ERRORS) as ErrorCode[];
 
 let shared: Api | undefined;
@@ -56,6 +57,15 @@ function withoutTags(html: string): string {
 function tagsOf(html: string): string[] {
   return [...html.matchAll(/<(\/?[a-z][a-z0-9]*)\b(?:\s+[a-zA-Z0-9-]+="[^"<>]*")*\s*>/g)].map(
     ([, name = ""]) => name,
+  );
+}
+
+/** The text of each heading, by each of its ids. */
+function headingsOf(html: string): Map<string, string> {
+  return new Map(
+    [...html.matchAll(/<h[2-6] .*/g)].flatMap(([heading]) =>
+      idsOf(heading).map((id) => [id, withoutTags(heading)] as const),
+    ),
   );
 }
 
@@ -138,7 +148,9 @@ describe("the manual", () => {
     expect(problems).toContain(
       "/docs/operations/full-disk links to /docs/operations/alerts#raftallydiskfull: no such anchor",
     );
-    expect(problems).toContain("/docs/reference/api links to /docs/errors#limit-reached: no such anchor");
+    expect(problems).toContain(
+      "/docs/reference/api-counters links to /docs/errors#limit-reached: no such anchor",
+    );
     expect(problems.join("\n")).toMatch(/\.png: status 404/);
   });
 
@@ -180,8 +192,8 @@ describe("the manual's search index", () => {
   });
 
   it("has the text of prose and code, without markup", async () => {
-    const entry = (await entries()).find(({ id }) => id === "docs/reference/api#setCounter");
-    expect(entry).toMatchObject({ page: "HTTP API", heading: "PUT /v1/counters/{key}" });
+    const entry = (await entries()).find(({ id }) => id === "docs/reference/api-counters#setCounter");
+    expect(entry).toMatchObject({ page: "HTTP API: writing counters", heading: "PUT /v1/counters/{key}" });
     expect(entry?.text).toContain(`curl -L -X PUT --json '{"value":5}' /v1/counters/visits`);
     expect(entry?.text).toContain("Send * to write only");
     expect(entry?.text).toContain("Request body: SetBody. {");
@@ -208,8 +220,8 @@ describe("the manual's Mermaid diagrams", () => {
 });
 
 describe("the API reference", () => {
-  async function bothPages(headers: Record<string, string>): Promise<string> {
-    const responses = await Promise.all([DOCS_API, OTHER_API].map((path) => request(path, { headers })));
+  async function allPages(headers: Record<string, string>): Promise<string> {
+    const responses = await Promise.all(FEATURE_PATHS.map((path) => request(path, { headers })));
     return (await Promise.all(responses.map((response) => response.text()))).join("");
   }
 
@@ -219,33 +231,72 @@ describe("the API reference", () => {
     );
 
   it("has a section for each route, with a curl example that uses the requested host", async () => {
-    const html = await bothPages({ Host: "count.example:4001" });
+    const html = await allPages({ Host: "count.example:4001" });
     for (const { id } of OPERATIONS) expect(html).toContain(`<h3 id="${id}">`);
     expect(curlUrls(html)).toEqual(OPERATIONS.map(() => "http://count.example:4001"));
   });
 
   it("uses https in the curl examples when it is served over TLS", async () => {
-    const html = await bothPages({ Host: "count.example:4001", [SCHEME]: "https" });
+    const html = await allPages({ Host: "count.example:4001", [SCHEME]: "https" });
     expect(curlUrls(html)).toEqual(OPERATIONS.map(() => "https://count.example:4001"));
   });
 
-  it("puts the routes for web pages and for compatibility with other services on a separate page, and all others on the main page", async () => {
+  it("has the routes for web pages and for compatibility with other services on a separate page, and lists all others on the first page", async () => {
+    const apart = OPERATIONS.filter(({ tag }) => ["Pages", "Forms of other services"].includes(tag));
+    const other = await pageAt(OTHER_API);
+    expect(OPERATIONS.filter(({ id }) => other.includes(`<h3 id="${id}">`))).toEqual(apart);
+    const listed = (await pageAt(DOCS_API)).match(/<li><a href="[^"]+"><code>[A-Z]+ \//g);
+    expect(listed).toHaveLength(OPERATIONS.length - apart.length);
+  });
+
+  it.each([
+    ["post-v1counterskeyincrement", "counters"],
+    ["get-v1counterskeyholds", "holds"],
+    ["get-v1policiespolicygate", "limits"],
+    ["put-v1policiespolicy", "policies"],
+    ["get-v1policiespolicysubjectssubjectgrants", "grants"],
+    ["usagerow", "usage"],
+    ["closedperiod", "webhooks"],
+  ])("has the section #%s on the page of its feature, api-%s", async (id, page) => {
+    expect(idsOf(await pageAt(`${DOCS_API}-${page}`))).toContain(id);
+  });
+
+  it("puts a new route whose path no page names on the page of its tag", () => {
+    const paths = { ...DOCUMENT.paths, "/v1/novelty": DOCUMENT.paths["/v1/usage"] ?? {} };
+    const pages = [...apiMarkdown({ ...DOCUMENT, paths }, "", "")];
+    const files = pages.filter(([, text]) => text.includes("### GET /v1/novelty")).map(([file]) => file);
+    expect(files).toEqual(["docs/reference/api-usage.md"]);
+  });
+
+  it("leads from each anchor that its single page had in 3.0.0 to the same heading", async (context) => {
+    requires(context, "history");
+    const folder = join(checkOutRelease(RELEASE_3_0.commit), "src/api");
+    const { openApiDocument } = await import(join(folder, "reference/openapi.ts"));
+    const { ROUTES } = await import(join(folder, "routes/all.ts"));
+    const released = await import(join(folder, "reference/docs-markdown.ts"));
+    const { main } = released.apiMarkdown(openApiDocument("3.0.0", ROUTES), "");
+    const before = headingsOf(renderMarkdown(main, { file: API_FILE, paths: new Map() }).html);
+    expect(before.size).toBeGreaterThan(400);
     const html = await pageAt(DOCS_API);
-    const elsewhere = OPERATIONS.filter(({ id }) => !html.includes(`<h3 id="${id}">`));
-    expect(elsewhere).toEqual(
-      OPERATIONS.filter(({ tag }) => ["Pages", "Forms of other services"].includes(tag)),
-    );
+    const pages = new Map([[DOCS_API, headingsOf(html)]]);
+    for (const path of FEATURE_PATHS) pages.set(path, headingsOf(await pageAt(path)));
+    const after = before.keys().map((id) => {
+      const href = new RegExp(`<a id="${id}" href="([^"]+)"`).exec(html)?.[1] ?? `#${id}`;
+      const { pathname, hash } = new URL(href, `http://node${DOCS_API}`);
+      return [id, pages.get(pathname)?.get(hash.slice(1))] as const;
+    });
+    expect(new Map(after)).toEqual(before);
   });
 
   it("lists for each route exactly the error codes that the route declares, by name or through a named group of errors", () => {
-    const { main, other } = apiMarkdown(DOCUMENT, "");
+    const all = [...apiMarkdown(DOCUMENT, "", "").values()].join("\n");
     const lineOf = (text: string, start: string): string | undefined =>
       text.split("\n").find((line) => line.startsWith(start));
     for (const { id, errors } of OPERATIONS) {
-      const section = `${main}\n${other}`.split(/^##+ /m).find((text) => text.includes(`{#${id}}`)) ?? "";
+      const section = all.split(/^##+ /m).find((text) => text.includes(`{#${id}}`)) ?? "";
       const line =
-        lineOf(section, "Errors: ") ?? lineOf(other.slice(other.indexOf("## Pages")), "Errors: ") ?? "";
-      const expanded = line.replace(/\*\w+\*/g, (group) => lineOf(main, `- ${group}: `) ?? "");
+        lineOf(section, "Errors: ") ?? lineOf(all.slice(all.indexOf("## Pages")), "Errors: ") ?? "";
+      const expanded = line.replace(/\*\w+\*/g, (group) => lineOf(all, `- ${group}: `) ?? "");
       expect([id, new Set(expanded.match(/(?<=`)[A-Z_]+(?=`)/g))]).toEqual([id, new Set(errors)]);
     }
   });
@@ -278,9 +329,13 @@ describe("the API reference", () => {
   });
 
   it("does not echo a Host header that contains markup characters", async () => {
-    const html = completePage(`${await new ManualPages(DOCUMENT).read(DOCS_API)}`, 'http://x"><b>', DOCS_API);
+    const html = completePage(
+      `${await new ManualPages(DOCUMENT).read(COUNTERS_API)}`,
+      'http://x"><b>',
+      COUNTERS_API,
+    );
     expect(html).not.toContain('"><b>');
-    const odd = await makeBench().api.request(DOCS_API, { headers: { Host: "a&b" } });
+    const odd = await makeBench().api.request(COUNTERS_API, { headers: { Host: "a&b" } });
     expect(withoutTags(await odd.text())).toContain("http://127.0.0.1:4000/");
   });
 
@@ -290,7 +345,8 @@ describe("the API reference", () => {
         .replaceAll("counter", "<img src=x onerror='a'>&amp;")
         .replaceAll("Add", "</p>"),
     );
-    const html = await new ManualPages(hostile as OpenApiDocument).read(DOCS_API);
+    const pages = new ManualPages(hostile as OpenApiDocument);
+    const html = (await Promise.all([DOCS_API, ...FEATURE_PATHS].map((path) => pages.read(path)))).join("");
     expect(html).not.toMatch(/<img|onerror='/);
     expect(html).toContain("&lt;img src=x onerror=&#39;a&#39;&gt;&amp;amp;");
     expect(escapeHtml('<a href="x">\'&')).toBe("&lt;a href=&quot;x&quot;&gt;&#39;&amp;");
@@ -396,10 +452,9 @@ describe("GET /", () => {
   });
 });
 
-describe("docs/reference/api.md", () => {
+describe("each generated page of docs/reference", () => {
   it("is what `npm run docs` writes", () => {
-    expect(readFileSync(API_FILE, "utf8")).toBe(generatedApi().main);
-    expect(readFileSync(OTHER_API_FILE, "utf8")).toBe(generatedApi().other);
+    for (const [file, text] of generatedApi()) expect(readFileSync(join(ROOT, file), "utf8")).toBe(text);
     expect(readFileSync(REDIS_FILE, "utf8")).toBe(generatedRedis());
   });
 });
