@@ -20,10 +20,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v6
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
       - name: Check that the tag names the version
@@ -48,12 +48,12 @@ jobs:
           docker run --detach --env RAFTALLY_DEV=1 --publish 127.0.0.1:4000:4000 raftally
           curl --fail --retry 30 --retry-all-errors --retry-delay 1 http://127.0.0.1:4000/readyz
           curl --fail --request POST http://127.0.0.1:4000/v1/counters/visits/increment
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: packages
           path: raftally-*.tgz
           if-no-files-found: error
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         with:
           name: python
           path: clients/python/dist
@@ -67,7 +67,7 @@ jobs:
       contents: read
       packages: write
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: docker/setup-qemu-action@v4
@@ -105,11 +105,11 @@ jobs:
       matrix:
         package: [raftally, raftally-client]
     steps:
-      - uses: actions/setup-node@v6
+      - uses: actions/setup-node@v7
         with:
           node-version: 26
           registry-url: https://registry.npmjs.org
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@v8
         with:
           name: packages
       - run: npm publish "./$PACKAGE-${GITHUB_REF_NAME#v}.tgz" --tag "$DIST_TAG"
@@ -125,7 +125,7 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@v8
         with:
           name: python
           path: dist
