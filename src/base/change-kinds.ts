@@ -17,6 +17,7 @@ export const CHANGE_KINDS = [
   "databases",
   "resume",
   "rebill",
+  "budget",
 ] as const;
 
 export type ChangeKind = (typeof CHANGE_KINDS)[number];

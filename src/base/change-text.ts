@@ -70,6 +70,7 @@ const PREDICATES: Readonly<Record<ChangeKind, (change: Change) => string>> = {
     (dropped === undefined ? "" : `dropped the events of ${countOf(dropped, "period")}, `) +
     `and removed ${countOf(removed, "period")}`,
   rebill: describeRebill,
+  budget: ({ whom, name, policy }) => `changed ${whom}'s budget ${name} in ${policy}`,
   token: describeToken,
   access: describeAccess,
   webhook: describeWebhook,

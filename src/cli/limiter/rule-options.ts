@@ -26,6 +26,10 @@ export function fieldOptions<Scope extends FieldScope>(scope: Scope) {
       duration: { placeholder: "TIME", read: text },
       boolean: { placeholder: "true|false", read: toggle(name, help).read },
       percentages: { placeholder: "N,N", read: readPercentages },
+      names: {
+        placeholder: "NAMES",
+        read: (given: string) => ({ ok: true as const, value: given.split(",") }),
+      },
       choice: { placeholder: "NAME", read: choice(...choices) },
     }[kind];
     return optional<unknown>(toFlag(name), {

@@ -19,6 +19,7 @@ const TYPES = {
   boolean: BOOLEAN,
   choice: STRING,
   percentages: PERCENTAGES,
+  names: CHECKED_LATER,
 };
 
 export function fieldTypes<Scope extends FieldScope>(scope: Scope): Record<FieldName<Scope>, FieldType> {

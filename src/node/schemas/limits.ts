@@ -64,6 +64,7 @@ export const changed = z
 export function fields<Scope extends FieldScope>(scope: Scope) {
   return mapFields(scope, (_, { kind, choices }): z.ZodType => {
     if (choices !== undefined) return z.enum(choices).optional();
+    if (kind === "names") return z.array(z.string()).optional();
     if (kind === "percentages") return z.array(whole).optional();
     return (kind === "amount" ? int64 : kind === "boolean" ? z.boolean() : z.string()).optional();
   }) as { [Name in FieldName<Scope>]: z.ZodOptional<z.ZodType<FieldValue<Name>>> };

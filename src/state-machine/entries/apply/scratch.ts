@@ -63,6 +63,7 @@ export class ScratchView extends OpenCounters {
       isPeriod: () => false,
       hasDroppedEvents: () => false,
       beginPeriod: () => undefined,
+      meetBudgets: () => [],
     };
   }
 
@@ -88,6 +89,10 @@ export class ScratchView extends OpenCounters {
 
   protected storedSum(): Sum {
     return NO_AMOUNTS;
+  }
+
+  protected storedLabelSum(): never {
+    throw new InvariantViolation("scratch: no command of a script uses a label");
   }
 
   protected storedOverriddenUntil(): number {
@@ -177,6 +182,7 @@ function openCounter({ key, value, small, revision, expiresAt }: CounterRow): Op
     expiry: expiresAt,
     set: undefined,
     sums: undefined,
+    labelChanges: undefined,
     overriddenUntil: undefined,
   };
 }

@@ -2,6 +2,8 @@
 
 import { type Hash52, hash52 } from "../../../base/index.ts";
 import { APPLY_EXPIRY, type ApplyExpiry } from "../../features/billing/apply-expiry.ts";
+import type { PutBudget } from "../../features/budgets/budget-changes.ts";
+import { BUDGET } from "../../features/budgets/operation.ts";
 import type { Change } from "../../features/counters/operations/changes.ts";
 import { LIST, LISTED, type List, type ListedOperation } from "../../features/counters/operations/list.ts";
 import { requiredRanges } from "../../features/counters/required-ranges.ts";
@@ -40,7 +42,8 @@ export type Operation =
   | PutGrant
   | Rebill
   | Erase
-  | ApplyExpiry;
+  | ApplyExpiry
+  | PutBudget;
 
 type Row<Kind> = Definition<Extract<Operation, { readonly kind: Kind }>, Change>;
 
@@ -59,6 +62,7 @@ const OPERATIONS: { readonly [Kind in Operation["kind"]]: Row<Kind> } = {
   rebill: REBILL,
   erase: ERASE,
   applyExpiry: APPLY_EXPIRY,
+  budget: BUDGET,
 };
 
 export const OPERATION_KINDS: readonly string[] = Object.keys(OPERATIONS);
@@ -96,6 +100,8 @@ export function perform(transaction: Transaction, operation: Operation, tenant: 
   if (directUsage.length + newPeriods.length > 0) payDirectUsage(transaction);
   if (outcome.kind === "done" || outcome.limit === undefined || !transaction.behavior.reportsRequiredRanges)
     return outcome;
+  // No value of the counter makes room in a budget.
+  if (outcome.limit.budget !== undefined) return outcome;
   const ranges = requiredRanges(transaction, changesOf(operation));
   if (ranges === undefined) return outcome;
   return { ...outcome, limit: { ...outcome.limit, required: { time: transaction.totals.time, ranges } } };

@@ -10,11 +10,12 @@
  *               outcome
  *     outcome   DONE + flags, length, (key, result) ..., session?, time?, (byMs, expiries)?, (length, verdict ...)?,
  *               encoded?, (length, outcome ...)?                                `encoded` is a text with a character for each byte
- *               REFUSED + flags, code, detail, position, value?, (at, inMs)?, (time, length, range ...)?
+ *               REFUSED + flags, code, detail, position, value?, (at, inMs)?, budget?, (time, length, range ...)?
  *     range     key, value, held, min, max, resetAt, deadline, hasHolds, length, (by, expiresAt) ...
  *     result    flags, value, revision, expiresAt?, applied?, (by, expiresAt)?, small?, held?, event?
  *     verdict   isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter   -1 or "" if absent
- *               and then flags, extra?, (slot, until)?, blockedUntil?, held?, event?
+ *               and then flags, extra?, (slot, until)?, blockedUntil?, budget?, held?, event?
+ *     budget    name, max, used, held, isExceeded
  *     event     flags, at, by?
  *
  * The key and the amount of a run are taken from its item. Other results carry their key, because the state machine
@@ -25,6 +26,7 @@
 import { assert } from "../../../base/index.ts";
 import type { Draft } from "../../storage/encoding/wire.ts";
 import type {
+  BudgetVerdict,
   Changed,
   ItemOutcome,
   MetLimit,
@@ -94,6 +96,7 @@ const HAS_SMALL = 262_144;
 const HAS_ENCODED = 524_288;
 const IS_DISTINCT = 1_048_576;
 const IS_PEAK = 2_097_152;
+const HAS_BUDGET = 4_194_304;
 
 function flagIfSet(field: unknown, flag: number): number {
   return field === undefined ? 0 : flag;
@@ -187,13 +190,14 @@ class Packer {
       this.#number(verdict.resetAt ?? -1);
       this.#number(verdict.retryAfterMs ?? -1);
       this.#string(verdict.counter ?? "");
-      const { extra, slot, blockedUntil, held, event, measure } = verdict;
+      const { extra, slot, blockedUntil, held, event, measure, budget } = verdict;
       this.#number(
         flagIfSet(extra, HAS_AMOUNT) |
           flagIfSet(slot, HAS_HOLD) |
           flagIfSet(blockedUntil, HAS_EXPIRY) |
           flagIfSet(held, HAS_HELD) |
           flagIfSet(event, HAS_EVENT) |
+          flagIfSet(budget, HAS_BUDGET) |
           flagIfSet(measure, measure === "peak" ? IS_PEAK : IS_DISTINCT),
       );
       if (extra !== undefined) this.#int64(extra);
@@ -202,8 +206,17 @@ class Packer {
         this.#number(slot.until);
       }
       if (blockedUntil !== undefined) this.#number(blockedUntil);
+      if (budget !== undefined) this.#budget(budget);
       this.#heldAndEvent(verdict);
     }
+  }
+
+  #budget({ name, max, used, held, isExceeded }: BudgetVerdict): void {
+    this.#string(name);
+    this.#int64(max);
+    this.#int64(used);
+    this.#int64(held);
+    this.#number(Number(isExceeded));
   }
 
   #heldAndEvent({ held, event }: HeldAndEvent): void {
@@ -216,18 +229,22 @@ class Packer {
   }
 
   #refused({ code, detail, position, limit }: Refused, replayed: number): void {
-    const fields = flagIfSet(limit?.expiry, HAS_EXPIRY) | flagIfSet(limit?.required, HAS_RANGES);
+    const fields =
+      flagIfSet(limit?.expiry, HAS_EXPIRY) |
+      flagIfSet(limit?.required, HAS_RANGES) |
+      flagIfSet(limit?.budget, HAS_BUDGET);
     this.#number(REFUSED | replayed | flagIfSet(limit, HAS_LIMIT) | fields);
     this.#string(code);
     this.#string(detail);
     this.#number(position);
     if (limit === undefined) return;
     this.#int64(limit.value);
-    const { expiry, required } = limit;
+    const { expiry, budget, required } = limit;
     if (expiry !== undefined) {
       this.#number(expiry.at);
       this.#number(expiry.inMs);
     }
+    if (budget !== undefined) this.#budget(budget);
     if (required === undefined) return;
     this.#number(required.time);
     this.#number(required.ranges.length);
@@ -363,7 +380,18 @@ class Unpacker {
     if ((flags & HAS_EXPIRY) !== 0) verdict.blockedUntil = this.#number();
     if ((flags & IS_DISTINCT) !== 0) verdict.measure = "distinct";
     if ((flags & IS_PEAK) !== 0) verdict.measure = "peak";
+    if ((flags & HAS_BUDGET) !== 0) verdict.budget = this.#budget();
     return this.#withHeldAndEvent<Verdict>(verdict, flags);
+  }
+
+  #budget(): BudgetVerdict {
+    return {
+      name: this.#string(),
+      max: this.#int64(),
+      used: this.#int64(),
+      held: this.#int64(),
+      isExceeded: this.#number() === 1,
+    };
   }
 
   #withHeldAndEvent<Result extends HeldAndEvent>(result: Draft<Result>, flags: number): Result {
@@ -389,6 +417,7 @@ class Unpacker {
     if ((flags & HAS_LIMIT) === 0) return { kind: "refused", code, detail, position, replayed };
     const limit: Draft<MetLimit> = { value: this.#int64() };
     if ((flags & HAS_EXPIRY) !== 0) limit.expiry = { at: this.#number(), inMs: this.#number() };
+    if ((flags & HAS_BUDGET) !== 0) limit.budget = this.#budget();
     if ((flags & HAS_RANGES) !== 0)
       limit.required = {
         time: this.#number(),

@@ -14,6 +14,7 @@ const IS_RECORDED: Readonly<Record<Exclude<Operation["kind"], ListedOperation["k
     rebill: true,
     erase: true,
     applyExpiry: true,
+    budget: true,
     setting: true,
     list: false,
     openSession: false,

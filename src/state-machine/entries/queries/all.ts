@@ -24,6 +24,12 @@ import {
   readStoredPeriods,
 } from "../../features/billing/queries.ts";
 import {
+  type BudgetAnswer,
+  type BudgetQuery,
+  readBudgets,
+  readPolicyBudgets,
+} from "../../features/budgets/queries.ts";
+import {
   type ChangeRecordsAnswer,
   type ChangeRecordsQuery,
   readChangeRecords,
@@ -84,6 +90,7 @@ export type StateQuery = AsEntry &
     | CreditQuery
     | ChangeRecordsQuery
     | EditQuery
+    | BudgetQuery
   );
 export type StateAnswer =
   | CounterAnswer
@@ -97,6 +104,7 @@ export type StateAnswer =
   | PlanAnswer
   | CreditAnswer
   | EditAnswer
+  | BudgetAnswer
   | ChangeRecordsAnswer;
 
 interface Row<Kind> {
@@ -143,6 +151,8 @@ const QUERIES: { readonly [Kind in StateQuery["kind"]]: Row<Kind> } = {
   earlierMax: { needsTime: true, run: findEarlierMax },
   void: { needsTime: true, run: previewVoid },
   notices: { needsTime: true, run: readNotices },
+  budgets: { needsTime: false, run: readBudgets },
+  policyBudgets: { needsTime: false, run: readPolicyBudgets },
   changeRecords: { needsTime: false, run: readChangeRecords },
 };
 

@@ -12,11 +12,11 @@ import { isRefusal } from "../../features/limiter/verdict.ts";
 import { PERIODS } from "../../storage/period-rows/period-rows.ts";
 import { PLANS } from "../../storage/rules/plan-rows.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
-import { namesPeriod, refuseDirectWrite } from "../../storage/transaction/direct-writes.ts";
+import { namesPeriod, refuseDirectWrite, splitPeriodKey } from "../../storage/transaction/direct-writes.ts";
 import { isStray } from "../../storage/transaction/estimated-periods.ts";
 import { refused } from "../../storage/transaction/transaction.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
-import type { AsEntry, Outcome } from "../../types.ts";
+import { type AsEntry, NO_LABEL_SUM, type Outcome } from "../../types.ts";
 import { decodePayload } from "../operations/codec.ts";
 import type { Command } from "../operations/commands.ts";
 import type { PackedOutcomes } from "../operations/outcome-columns.ts";
@@ -99,6 +99,9 @@ function preview(
     hasDroppedEvents: (key) => view.counter(key) !== undefined && workingSet.droppedEvents(key, time) > 0,
     refuseWrite: (counter, write) => refuseDirectWrite(workingSet, view, counter, write),
     isPeriod: (key) => namesPeriod(workingSet, view.behavior, key),
+    splitKey: (key) => splitPeriodKey(workingSet, key),
+    budgetUsage: (key, name) =>
+      view.counter(key) === undefined ? NO_LABEL_SUM : workingSet.budgetUsage(key, name),
     isStray: (key) => isStray(workingSet, view, key),
     state: (key, at = time) => liveState(workingSet, key, at),
   };

@@ -290,7 +290,7 @@ const TRANSIENT: ReadonlySet<RefusalCode> = new Set<RefusalCode>([
 /**
  * Whether to remember this outcome for retries. Usage is not remembered, because its events make a retry safe. Two
  * refusals are remembered only for a marked retry: that of a limit check, which a read can refuse too, and LIMIT_REACHED
- * if a counter with a limit has holds, so that the request can run again when they have expired.
+ * if a budget refuses or a counter with a limit has holds, so that the request can run again when there is room.
  */
 export function isRemembered(outcome: Outcome, operation: Operation, token: IdempotencyToken): boolean {
   const isRetry = token.isRetry === true;
@@ -301,6 +301,7 @@ export function isRemembered(outcome: Outcome, operation: Operation, token: Idem
     return isRetry || outcome.verdicts?.some(isRefusal) === false;
   }
   if (outcome.kind !== "refused" || isRetry) return true;
+  if (outcome.limit?.budget !== undefined) return false;
   return outcome.limit?.required?.ranges.some(({ hasHolds }) => hasHolds) !== true;
 }
 

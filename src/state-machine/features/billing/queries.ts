@@ -10,6 +10,7 @@ import { lineageSet, periodExpiry, readPast } from "../../storage/rules/past.ts"
 import { PLANS } from "../../storage/rules/plan-rows.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
 import type { Policy } from "../../storage/rules/types.ts";
+import { idSetName } from "../../storage/tables/id-sets.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { AsEntry, Measure } from "../../types.ts";
 import { findEventsChange } from "../books/dropped-events.ts";
@@ -18,6 +19,9 @@ import { type BalanceView, readBalance } from "../books/read-balance.ts";
 import { findAboveLimit } from "./above-limit.ts";
 import { type ExpiryResult, type ExpirySearch, findExpiredPeriod } from "./expired-periods.ts";
 import { findNamedPeriod, type NamedPeriod } from "./named-periods.ts";
+
+/** An object selects the values of a named label that sort after `after`. */
+export type UsageGrouping = Grouping | { readonly name: string; readonly after?: string | undefined };
 
 export type PeriodQuery =
   /** Examines `limit` rows after the ID `after`, and returns the periods whose expiry is not that of the policy's `expires`. */
@@ -39,7 +43,7 @@ export type PeriodQuery =
       readonly kind: "periodLimits";
       readonly policy: Policy;
       readonly periods: readonly UsedPeriod[];
-      readonly groupBy?: Grouping | undefined;
+      readonly groupBy?: UsageGrouping | undefined;
     } & ExpirySearch);
 
 interface UsedPeriod extends Pick<PeriodBounds, "from" | "until"> {
@@ -66,6 +70,10 @@ export interface PeriodAmounts extends Pick<UsedPeriod, "used" | "held"> {
   readonly measure?: Measure | undefined;
   /** With `groupBy`. The rest of `used` is in no subtotal. */
   readonly subtotals?: Subtotals | undefined;
+  /** For a named label that has more values: the `after` of the next page. */
+  readonly nextSubtotal?: string | undefined;
+  /** For a named label: the part of `used` that has no value for it. */
+  readonly unlabelled?: bigint | undefined;
 }
 
 export interface ListedPeriod extends PeriodBounds {
@@ -173,18 +181,24 @@ export function readView(
   };
 }
 
-/** Returns the first periods of the query, up to the one with which their subtotals reach `READ_SUBTOTALS_MAX`. */
-function limitSubtotals(
-  { eventLog }: WorkingSet,
-  { periods, groupBy }: Query<"periodLimits">,
-): readonly UsedPeriod[] {
-  if (groupBy === undefined) return periods;
-  let rows = 0;
-  for (const [at, { key }] of periods.entries()) {
-    if (rows >= READ_SUBTOTALS_MAX) return periods.slice(0, at);
-    rows += eventLog.chain(key)?.[groupBy === "day" ? "days" : "labels"] ?? 0;
-  }
-  return periods;
+function readSubtotals(
+  workingSet: WorkingSet,
+  key: string,
+  used: bigint,
+  groupBy: UsageGrouping,
+): Pick<PeriodAmounts, "subtotals" | "nextSubtotal" | "unlabelled"> {
+  if (typeof groupBy === "string") return { subtotals: workingSet.eventLog.subtotals(key, groupBy) };
+  // The sums of an expired counter are hidden with it.
+  if (workingSet.read(key) === undefined) return { subtotals: new Map(), unlabelled: used };
+  const { labelSums, expiryRows } = workingSet;
+  const set = idSetName(key, expiryRows.generation(key));
+  const found = labelSums.listValues(set, groupBy.name, groupBy.after ?? "", READ_SUBTOTALS_MAX + 1);
+  const page = found.slice(0, READ_SUBTOTALS_MAX);
+  return {
+    subtotals: new Map(page.filter(([, amount]) => amount !== 0n)),
+    nextSubtotal: found.length > page.length ? page.at(-1)?.[0] : undefined,
+    unlabelled: used - labelSums.usedWithName(set, groupBy.name),
+  };
 }
 
 export function readPeriodAmounts(
@@ -192,7 +206,15 @@ export function readPeriodAmounts(
   query: Query<"periodLimits">,
   time: number,
 ): Answer<"periodLimits"> {
-  const amounts = limitSubtotals(workingSet, query).map(createAmountReader(workingSet, query, time));
+  const read = createAmountReader(workingSet, query, time);
+  const amounts: PeriodAmounts[] = [];
+  let rows = 0;
+  for (const period of query.periods) {
+    const found = read(period);
+    amounts.push(found);
+    rows += found.nextSubtotal === undefined ? (found.subtotals?.size ?? 0) : READ_SUBTOTALS_MAX;
+    if (rows >= READ_SUBTOTALS_MAX) break;
+  }
   const policy = findLatest(workingSet, query.policy);
   return { kind: query.kind, amounts, ...findExpiredPeriod(workingSet, policy, query) };
 }
@@ -236,7 +258,7 @@ export function createAmountReader(
       debt,
       plans: history.plans(from, until),
       measure: policy.settings.measure,
-      subtotals: query.groupBy && workingSet.eventLog.subtotals(key, query.groupBy),
+      ...(query.groupBy && readSubtotals(workingSet, key, used, query.groupBy)),
     };
   };
 }

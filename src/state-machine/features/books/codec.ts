@@ -150,10 +150,16 @@ const NOTICE_FIELDS = {
   max: SUM,
   percent: optional(COUNT),
 };
-const RELEASED_NOTICE = tuple<Omit<Notice, "left" | "cost">>(NOTICE_FIELDS, "null");
-const FULL_NOTICE = tuple<Notice>({ ...NOTICE_FIELDS, left: OPTIONAL_SUM, cost: OPTIONAL_SUM });
+const RELEASED_NOTICE = tuple<Omit<Notice, "left" | "cost" | "budget">>(NOTICE_FIELDS, "null");
+const FULL_NOTICE = tuple<Notice>({
+  ...NOTICE_FIELDS,
+  left: OPTIONAL_SUM,
+  cost: OPTIONAL_SUM,
+  budget: optional(TEXT),
+});
 
 export const NOTICE: Field<Notice> = {
-  encode: (notice) => (notice.left === undefined ? RELEASED_NOTICE : FULL_NOTICE).encode(notice),
+  encode: (notice) =>
+    ((notice.left ?? notice.budget) === undefined ? RELEASED_NOTICE : FULL_NOTICE).encode(notice),
   decode: FULL_NOTICE.decode,
 };

@@ -1,12 +1,18 @@
 /** The state as one check of a log entry reads and changes it. */
 
 import type { Behavior } from "../../behavior.ts";
+import { type Labels, mergeLabels } from "../../labels.ts";
 import type { Wire } from "../../storage/encoding/wire.ts";
+import type { Budget } from "../../storage/period-rows/budget-rows.ts";
 import { PERIODS, type PeriodKey, type PeriodRows } from "../../storage/period-rows/period-rows.ts";
 import type { Referral, StoredPeriod } from "../../storage/period-rows/types.ts";
 import { PLANS, type PlanRows } from "../../storage/rules/plan-rows.ts";
 import type { PolicySubject } from "../../storage/rules/types.ts";
-import type { DirectWrite, WrittenCounter } from "../../storage/transaction/direct-writes.ts";
+import {
+  type DirectWrite,
+  splitPeriodKey,
+  type WrittenCounter,
+} from "../../storage/transaction/direct-writes.ts";
 import { isStray } from "../../storage/transaction/estimated-periods.ts";
 import { NEVER } from "../../storage/transaction/expiry.ts";
 import type { OpenCounter } from "../../storage/transaction/open-counters.ts";
@@ -14,7 +20,7 @@ import { changedTo, nextRevision } from "../../storage/transaction/results.ts";
 import type { CommandRefusal, Transaction } from "../../storage/transaction/transaction.ts";
 import { eventsEnd } from "../../storage/working-set/event-timers.ts";
 import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
-import type { Changed, Slot, SmallValue } from "../../types.ts";
+import type { Changed, LabelSum, Slot, SmallValue } from "../../types.ts";
 import { recordEvent } from "../events/events.ts";
 import { setEventsTimer } from "./dropped-events.ts";
 import { liveState, putState } from "./limit-states.ts";
@@ -68,6 +74,10 @@ export class EntryState implements LimitView, LimitWriter {
     return this.#transaction.isPeriod(key);
   }
 
+  splitKey(key: string): PeriodKey | undefined {
+    return splitPeriodKey(this.#transaction.workingSet, key);
+  }
+
   isStray(key: PeriodKey): boolean {
     return isStray(this.#transaction.workingSet, this, key);
   }
@@ -98,6 +108,10 @@ export class EntryState implements LimitView, LimitWriter {
     return this.#transaction.writeSet.id(this.#open(key), id);
   }
 
+  budgetUsage(key: string, name: string): LabelSum {
+    return this.#transaction.writeSet.budgetUsage(this.#open(key), name);
+  }
+
   state(key: string, time: number = this.time): LimitState | undefined {
     return liveState(this.#transaction.workingSet, key, time);
   }
@@ -110,17 +124,27 @@ export class EntryState implements LimitView, LimitWriter {
     this.#results.push(changedTo(this.#transaction, counter));
   }
 
-  putEvent(key: string, { id, at, label, requested, heldUntil }: NewEvent, by: bigint): void {
+  putEvent(key: string, { id, at, label, labels, requested, heldUntil }: NewEvent, by: bigint): void {
     const { writeSet } = this.#transaction;
     const counter = this.#open(key);
     if (!counter.exists) return;
     // An expired hold that is not undone yet is replaced, and not settled.
-    if ((writeSet.id(counter, id).hold?.at ?? NEVER) <= this.time)
-      writeSet.putId(counter, id, { isPresent: false, hold: undefined });
+    const known = writeSet.id(counter, id);
+    const hasExpired = (known.hold?.at ?? NEVER) <= this.time;
+    if (hasExpired) writeSet.putId(counter, id, { isPresent: false, hold: undefined });
     if (heldUntil === undefined)
-      return recordEvent(this.#transaction, counter, id, { at, label, by, requested });
+      return recordEvent(this.#transaction, counter, id, { at, label, labels, by, requested });
     const hold = { key, at: heldUntil, hold: { id, by } };
-    writeSet.putId(counter, id, { isPresent: true, hold, event: { at, label } });
+    const event = { at, label, labels: mergeLabels(hasExpired ? undefined : known.event?.labels, labels) };
+    writeSet.putId(counter, id, { isPresent: true, hold, event });
+  }
+
+  addToLabels(key: string, labels: Labels, by: bigint): void {
+    this.#transaction.writeSet.addToLabels(this.#open(key), labels, by, 0n);
+  }
+
+  putBudget(owner: PolicySubject, budget: Budget): void {
+    this.periods.putBudget(this.#transaction.totals, owner, budget.name, budget);
   }
 
   putHold(key: string, { id, until }: Slot, by: bigint): void {

@@ -118,6 +118,8 @@ export interface Notice {
   readonly left?: bigint | undefined;
   /** Set if the notice reports a refused call. */
   readonly cost?: bigint | undefined;
+  /** The name of the budget that `used`, `max` and `left` describe. The notice then has `percent` or `cost`. */
+  readonly budget?: string | undefined;
 }
 
 /** A call that does not fit its quota, even without holds. */

@@ -1,10 +1,13 @@
 /** What meters and ledgers may read and write. `EntryState` implements both interfaces, and a dry run only the view. */
 
+import type { Labels } from "../../labels.ts";
+import type { Budget } from "../../storage/period-rows/budget-rows.ts";
 import type { HistoryView } from "../../storage/period-rows/limit-history.ts";
 import type { PeriodKey } from "../../storage/period-rows/period-rows.ts";
 import type { Referral, StoredPeriod } from "../../storage/period-rows/types.ts";
 import type { PolicySubject } from "../../storage/rules/types.ts";
 import type { DirectWrite, WrittenCounter } from "../../storage/transaction/direct-writes.ts";
+import type { BudgetView } from "../../storage/transaction/met-budgets.ts";
 import type { IdState } from "../../storage/transaction/open-counters.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
 import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
@@ -19,12 +22,14 @@ export interface NewEvent extends Pick<KnownId, "hold"> {
   readonly id: string;
   readonly at: number;
   readonly label: string | undefined;
+  /** As in the request. They are merged with those of the hold. */
+  readonly labels?: Labels | undefined;
   readonly requested: bigint;
   readonly heldUntil: number | undefined;
 }
 
 /** The state at one cluster time, without the rows that have expired by then. */
-export interface LimitView extends HistoryView {
+export interface LimitView extends HistoryView, Pick<BudgetView, "budgetUsage"> {
   /** The latest revision of any counter. */
   readonly revision: number;
   readonly clockResets: number;
@@ -37,6 +42,8 @@ export interface LimitView extends HistoryView {
   /** See `CounterTransaction`. */
   refuseWrite(counter: WrittenCounter, write: DirectWrite): CommandRefusal | undefined;
   isPeriod(key: string): boolean;
+  /** See `splitPeriodKey`. */
+  splitKey(key: string): PeriodKey | undefined;
   hasDroppedEvents(key: string): boolean;
   isStray(key: PeriodKey): boolean;
   /** @param time - hides the row if it is due by this time instead. */
@@ -49,6 +56,9 @@ export interface LimitWriter extends RowWriter {
   putEvent(key: string, event: NewEvent, by: bigint): void;
   /** Changes a hold, but not the counter's value. A hold that is already due is removed. */
   putHold(key: string, hold: Slot, by: bigint): void;
+  /** Counts a call without an event. Call this after `putCounter`. */
+  addToLabels(key: string, labels: Labels, by: bigint): void;
+  putBudget(owner: PolicySubject, budget: Budget): void;
   putNotice(notice: Notice): void;
   /** Has the ledger pay for what a rule in the request has added to a policy's period. @param recorded - the usage before. */
   noteUsage(key: string, recorded: bigint, at: number | undefined): void;

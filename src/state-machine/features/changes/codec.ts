@@ -14,10 +14,11 @@ import {
   decodePolicySettings,
   encodeOverrideSettings,
   encodePolicySettings,
+  SHOWN_BUDGET,
 } from "../../storage/rules/codec.ts";
 import { ASSIGNMENT_RESULT, decodePlanLimits, encodePlanLimits } from "../../storage/rules/plan-codec.ts";
 import type { Assignment, PlanLimits } from "../../storage/rules/plan-types.ts";
-import type { OverrideSettings, PolicySettings } from "../../storage/rules/types.ts";
+import type { BudgetSettings, OverrideSettings, PolicySettings } from "../../storage/rules/types.ts";
 import type { Author } from "../../types.ts";
 import { GRANT_ROW } from "../books/codec.ts";
 import type { Grant } from "../books/types.ts";
@@ -46,6 +47,7 @@ interface Values {
   databases: string;
   resume: string;
   rebill: Readonly<Record<"included" | "granted" | "overage", bigint>>;
+  budget: BudgetSettings;
 }
 
 export type ChangedValue<Kind extends ChangeKind> = Values[Kind];
@@ -69,6 +71,7 @@ const FIELDS: { readonly [Kind in ChangeKind]: Field<ChangedValue<Kind>> } = {
   databases: TEXT,
   resume: TEXT,
   rebill: tuple<Values["rebill"]>({ included: AMOUNT, granted: AMOUNT, overage: AMOUNT }),
+  budget: SHOWN_BUDGET,
 };
 
 interface Change<Kind, Value> {
@@ -77,7 +80,7 @@ interface Change<Kind, Value> {
   readonly policies: readonly string[];
   /** Escaped. An erasure of this subject removes the record. */
   readonly subject?: string | undefined;
-  /** The name of a plan, a token, a webhook or a period. */
+  /** The name of a plan, a token, a webhook, a period or a budget. */
   readonly name?: string | undefined;
   /** Undefined if the change has created the value. */
   readonly before?: Value | undefined;

@@ -1,4 +1,4 @@
-/** Updates a period's ledger and claim when its counter changes without a check of its policy, as through /v1/counters. */
+/** Updates a period's ledger and claim, and sends the notices of its budgets, when its counter changes without a check of its policy, as through /v1/counters. */
 
 import type { PeriodKey } from "../../storage/period-rows/period-rows.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
@@ -6,12 +6,14 @@ import { closingTime } from "../../storage/rules/closing.ts";
 import { periodExpiry } from "../../storage/rules/past.ts";
 import { splitPeriodKey } from "../../storage/transaction/direct-writes.ts";
 import { estimateBounds } from "../../storage/transaction/estimated-periods.ts";
+import { meetBudgets } from "../../storage/transaction/met-budgets.ts";
 import type { DirectUsage } from "../../storage/transaction/open-counters.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
 import { reclaimStray, storeNewPeriod } from "../billing/new-periods.ts";
 import { Customer, LEDGER_ONLY, WITH_CLAIMS } from "../books/customer.ts";
 import { EntryState } from "../books/entry-state.ts";
 import { estimatePeriod } from "../books/subject-periods.ts";
+import { findBudgetNotices } from "../budgets/notices.ts";
 
 export function payDirectUsage(transaction: Transaction): void {
   for (const key of transaction.writeSet.newPeriods.splice(0)) storeNewPeriod(transaction, key);
@@ -42,6 +44,8 @@ function pay(transaction: Transaction, usage: DirectUsage): void {
   balance.record(by, usedAt, usedAt, reserved);
   // A claim needs a stored period.
   customer.change(period, balance, policy.hasGrants && stored !== undefined ? WITH_CLAIMS : LEDGER_ONLY);
+  for (const met of by > 0n ? meetBudgets(state, owner, key, usage.labels) : [])
+    findBudgetNotices(state.time, { owner, period }, met)?.store(state);
 }
 
 function estimate(

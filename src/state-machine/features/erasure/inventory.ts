@@ -1,6 +1,6 @@
 /** Lists what is stored about a subject, by ranges of keys. It runs as a scan, so it sees every applied write and delays none. */
 
-import { ASSIGNMENT_SET, grantId, subjectChanges } from "../../storage/period-rows/row-ids.ts";
+import { ASSIGNMENT_SET, budgetId, grantId, subjectChanges } from "../../storage/period-rows/row-ids.ts";
 import { withNetwork } from "../../storage/rules/ip-subjects.ts";
 import { lineageSet } from "../../storage/rules/past.ts";
 import type { SubjectKeys, SubjectRange } from "../../storage/rules/subject-search.ts";
@@ -60,6 +60,7 @@ export function readInventory(
     const items = { ...listItems(keys, policy, subject), notices: serials.slice(0, limit) };
     const hasRows = (set: string): boolean =>
       keys.list({ table: "periods", set }, `${subject}:`, 1).length > 0 ||
+      keys.list({ table: "periods", set }, budgetId(subject, ""), 1).length > 0 ||
       keys.has({ table: "rules", set }, `:${subject}`);
     if (Object.values(items).every(({ length }) => length === 0) && !lineages.some(hasRows)) continue;
     const grants = lineages.flatMap((set) => keys.list({ table: "periods", set }, grantId(subject, "")));

@@ -28,8 +28,6 @@ import { listPolicies } from "../plans/plan-changes.ts";
 
 /** A step removes at most this many items, and each of its lists has at most as many. It must be the same on all nodes. */
 export const ERASED_ITEMS_MAX = 200;
-/** A page continues into the rows of other subjects, and most subjects have fewer rows than this. */
-const FIRST_PAGE_ROWS = 16;
 
 /** A subject's data in the live and deleted policies of one name, or its plan. */
 export interface SubjectPart {
@@ -123,6 +121,7 @@ export class EraseStep {
       const owner = { policy, subject: this.#operation.subject };
       this.#removePeriods(owner);
       if (!this.#hasStopped) this.#removeGrantsAndSeries(owner);
+      if (!this.#hasStopped && policy.hasBudgets) this.#removeBudgets(owner);
       if (this.#hasStopped) return;
       this.#removeOverride(owner);
     }
@@ -159,6 +158,12 @@ export class EraseStep {
     account.clear();
     account.store({ putRow: (...row) => this.#rows.replace(this.#transaction.totals, ...row) });
     this.#removeRows(lineageSet(owner.policy));
+  }
+
+  #removeBudgets(owner: PolicySubject): void {
+    const budgets = this.#rows.budgets.list(owner, "", this.#itemsLeft);
+    for (const { name } of budgets) this.#rows.putBudget(this.#transaction.totals, owner, name, undefined);
+    this.#itemsLeft -= budgets.length;
   }
 
   #removeOverride(owner: PolicySubject): void {
@@ -237,12 +242,6 @@ export class EraseStep {
   }
 
   #listIds(set: string, prefix: string): string[] {
-    const list = (limit: number): string[] =>
-      this.#rows
-        .page(set, prefix, limit)
-        .map(({ id }) => id)
-        .filter((id) => id.startsWith(prefix));
-    const first = list(Math.min(FIRST_PAGE_ROWS, this.#itemsLeft));
-    return first.length < FIRST_PAGE_ROWS ? first : list(this.#itemsLeft);
+    return this.#rows.pageWithPrefix(set, prefix, "", this.#itemsLeft).map(({ id }) => id);
   }
 }

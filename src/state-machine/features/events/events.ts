@@ -1,5 +1,6 @@
 /** Events: `once` IDs that remember their amount, their time and their result. An ID is free, held or recorded. */
 
+import { mergeLabels } from "../../labels.ts";
 import type { IdState, OpenCounter } from "../../storage/transaction/open-counters.ts";
 import type { CommandRefusal, CounterTransaction } from "../../storage/transaction/transaction.ts";
 import type { EventRecord, EventResult, EventState } from "../../types.ts";
@@ -25,14 +26,14 @@ export const NOT_ALLOCATED: CommandRefusal = {
   detail: "This ID is held, or was counted without allocating numbers.",
 };
 
-type NewEvent = Pick<EventRecord, "by" | "requested"> & Pick<EventState, "at" | "label">;
+type NewEvent = Pick<EventRecord, "by" | "requested"> & Pick<EventState, "at" | "label" | "labels">;
 
 /** Appends an event to the statement, and ends its hold. The counter must have its new value and revision already. */
 export function recordEvent(
   { writeSet, totals }: CounterTransaction,
   counter: OpenCounter,
   id: string,
-  { at, label, by, requested }: NewEvent,
+  { at, label, labels, by, requested }: NewEvent,
 ): void {
   const { hold, event } = writeSet.id(counter, id);
   const record = {
@@ -48,7 +49,7 @@ export function recordEvent(
   writeSet.putId(counter, id, {
     isPresent: true,
     hold: undefined,
-    event: { at, label: label ?? event?.label, record },
+    event: { at, label: label ?? event?.label, labels: mergeLabels(event?.labels, labels), record },
   });
 }
 
@@ -62,7 +63,7 @@ export function keepHold(
   const { event } = transaction.writeSet.id(counter, id);
   if (event === undefined) transaction.writeSet.putId(counter, id, { isPresent: true, hold: undefined });
   else recordEvent(transaction, counter, id, { at: event.at, by, requested: by });
-  transaction.writeSet.noteUsage(counter, by, event?.at, by);
+  transaction.writeSet.noteUsage(counter, by, event?.at, by, event?.labels);
 }
 
 /** The result of a request that repeats an ID. @param at - a timestamp in the period, for a hold that `once` has made. */

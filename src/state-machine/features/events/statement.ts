@@ -1,6 +1,7 @@
 /** Reads the statement of a counter. The time that a page takes grows only with the logarithm of the number of events. */
 
 import { defined } from "../../../base/index.ts";
+import type { Labels } from "../../labels.ts";
 import { idSetName } from "../../storage/tables/id-sets.ts";
 import { findMeasure } from "../../storage/transaction/direct-writes.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
@@ -30,6 +31,7 @@ export interface ListedEvent extends EventRecord {
   readonly id: string;
   readonly at: number;
   readonly label?: string | undefined;
+  readonly labels?: Labels | undefined;
 }
 
 export interface Statement {
@@ -112,6 +114,12 @@ function readDownwards(
   return events;
 }
 
-function toListed(id: string, { at, label, record }: EventState): ListedEvent {
-  return { id, at, label, ...defined(record, "statement: a listed event is recorded") };
+function toListed(id: string, { at, label, labels, record }: EventState): ListedEvent {
+  return {
+    id,
+    at,
+    label,
+    ...(labels && { labels }),
+    ...defined(record, "statement: a listed event is recorded"),
+  };
 }

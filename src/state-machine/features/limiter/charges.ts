@@ -3,6 +3,7 @@
 import { defined } from "../../../base/index.ts";
 import { refuseType } from "../../storage/counter-rows/small-value.ts";
 import { LimitHistory } from "../../storage/period-rows/limit-history.ts";
+import type { PeriodKey } from "../../storage/period-rows/period-rows.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import { keyInPeriod } from "../../storage/periods/periods.ts";
 import { isSubjectOutdated } from "../../storage/rules/ip-subjects.ts";
@@ -17,6 +18,7 @@ import { SubjectPeriods } from "../books/subject-periods.ts";
 import type { LimitView } from "../books/view.ts";
 import { refuseNameless } from "../events/event-rules.ts";
 import { Block } from "./block.ts";
+import { CallBudgets, usesLabels } from "./call-budgets.ts";
 import { chooseCandidate, periodKeys } from "./legacy/period-target.ts";
 import { WeightedWindow } from "./legacy/weighted-window.ts";
 import { findEvent } from "./limit-events.ts";
@@ -60,6 +62,8 @@ export interface Charge extends PeriodWrites {
   readonly lateness?: CommandRefusal | undefined;
   /** Set if the policy has `blockFor`. It applies only if the limit is enforced. */
   readonly block?: Block;
+  /** Set if the counter is a period of a policy, and the policy or the call uses labels or budgets. */
+  readonly budgets?: CallBudgets | undefined;
 }
 
 interface ChosenCounter extends Pick<Charge, "event" | "lateness">, PeriodWrites {
@@ -224,7 +228,7 @@ function openCounter(view: LimitView, limit: Limit, found: FoundRule): Charge | 
   if (chosen === undefined) return POLICY_CHANGED;
   const { target, event, adopt, needsReferral } = chosen;
   const { owner } = found;
-  const { lateness, store } =
+  const { lateness, store, named }: Guarded =
     owner === undefined
       ? guardPolicyPeriod(view, limit, chosen)
       : { lateness: chosen.lateness ?? refuseSubject(view, owner, limit, event), store: chosen.store };
@@ -249,15 +253,27 @@ function openCounter(view: LimitView, limit: Limit, found: FoundRule): Charge | 
           dated,
         )
       : new CounterMeter(view, target, dated, "policy" in limit);
-  return { limit, meter, isEnforced, event, lateness, adopt, store, needsReferral };
+  let budgets: CallBudgets | undefined;
+  if (owner !== undefined && usesLabels(owner, limit) && isStored(period))
+    budgets = new CallBudgets(view, { owner, period, meter, limit, event });
+  else if (named?.policy.hasBudgets)
+    budgets = new CallBudgets(view, {
+      owner: named,
+      period: view.periods.exactPeriod(named, named.name),
+      meter,
+      limit,
+      event,
+    });
+  return { limit, meter, isEnforced, event, lateness, adopt, store, needsReferral, budgets };
 }
 
-/** A rule in the request can name the counters of a policy, and then follows the rules for increments. */
-function guardPolicyPeriod(
-  view: LimitView,
-  { cost, at }: Limit,
-  chosen: ChosenCounter,
-): Pick<Charge, "lateness" | "store"> {
+interface Guarded extends Pick<Charge, "lateness" | "store"> {
+  /** The period of a policy that a rule in the request names. */
+  readonly named?: PeriodKey | undefined;
+}
+
+/** A rule in the request can name the counters of a policy. It then follows the rules for increments, but must fit the budgets. */
+function guardPolicyPeriod(view: LimitView, { cost, at }: Limit, chosen: ChosenCounter): Guarded {
   const { key } = chosen.target;
   const counter = view.counter(key);
   const closed = view.refuseWrite({ key, exists: counter !== undefined }, "count");
@@ -267,6 +283,7 @@ function guardPolicyPeriod(
   const { value = 0n, held = 0n } = counter ?? {};
   return {
     lateness: cost < 0n ? DECREMENTED_PERIOD : chosen.lateness,
+    named: view.splitKey(key),
     store(writer) {
       if (counter === undefined) writer.beginPeriod(key);
       writer.noteUsage(key, value - held, chosen.event?.at ?? at);

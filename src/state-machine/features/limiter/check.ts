@@ -14,7 +14,7 @@ import { classifyCall } from "./limit-events.ts";
 import { type Call, type EventStep, holdExpiry, type Meter, NOT_HELD } from "./meters.ts";
 import { FOREVER, isForever } from "./slots.ts";
 import type { Check } from "./types.ts";
-import { availableAmount } from "./verdict.ts";
+import { availableInQuota } from "./verdict.ts";
 
 const SHARED_COUNT: CommandRefusal = {
   code: "INVALID_BODY",
@@ -46,7 +46,7 @@ export type Decision =
   { readonly verdicts: readonly Verdict[]; readonly changed: readonly Change[] } | Refused;
 
 /**
- * Counts every cost, or none if one exceeds an enforced limit. With `resets`, resets the limits instead.
+ * Counts every cost, or none if one exceeds an enforced limit or a budget. With `resets`, resets the limits instead.
  * @param found - the rule of the check's only limit, if the caller has it already.
  */
 export function decide(view: LimitView, rules: RuleRows, check: Check, found?: FoundRule): Decision {
@@ -208,9 +208,13 @@ function count(
     const part: Part = { check, step, limit, event, holdsForWindow, charge, amount: undefined, wait: 0 };
     part.amount = meter.amount(part);
     part.wait = waitMs(time, charge, part.amount, check);
+    const refusal = part.amount === undefined ? undefined : charge.budgets?.check(part);
+    if (refusal !== undefined) return { refusal, position: parts.length };
     parts.push(part);
   }
-  const isAllowed = parts.every(({ charge, wait }) => !charge.isEnforced || wait === 0);
+  const isAllowed = parts.every(
+    ({ charge, wait }) => (!charge.isEnforced || wait === 0) && !charge.budgets?.isExceeded,
+  );
   const changed: Change[] = [];
   for (const { charge, wait } of parts) {
     if (charge.adopt !== undefined) changed.push({ store: charge.adopt });
@@ -232,15 +236,17 @@ function count(
     if (result !== undefined && "code" in result) return { refusal: result, position };
     if (counts && (check.resets === true || limit.cost !== 0n || event !== undefined)) changed.push(meter);
     if (counts && store !== undefined) changed.push({ store });
+    if (counts) charge.budgets?.take(result, changed);
     verdicts[position++] = toVerdict(charge, wait, result);
   }
   return { verdicts, changed };
 }
 
-/** Adds the notices of the refusing limits to `changed`, after the adoption of their periods. */
+/** Adds the notices of the refusing limits and budgets to `changed`, after the adoption of their periods. */
 function reportRefusals(parts: readonly Part[], changed: Change[]): void {
   for (const part of parts) {
     const { charge, amount, wait } = part;
+    charge.budgets?.reportRefusal(changed);
     if (wait === 0 || !charge.isEnforced || amount === undefined) continue;
     const notices = charge.meter.reportRefusal?.(part, amount);
     if (notices !== undefined) changed.push(notices);
@@ -257,7 +263,7 @@ function waitMs(
   const { cost, at } = limit;
   const settles = event?.state === "held";
   if (amount === undefined || (settles && amount <= 0n) || cost < 0n) return 0;
-  const fits = amount <= availableAmount(meter) || meter.fitsLate?.(amount);
+  const fits = amount <= availableInQuota(meter) || meter.fitsLate?.(amount);
   if (fits && block === undefined) return 0;
   // A settlement, or an event with its own timestamp, stays in its period, so waiting does not help.
   const staysInPeriod = (at !== undefined && hasPeriods(limit)) || (settles && hold === undefined);
@@ -267,7 +273,7 @@ function waitMs(
 }
 
 function toVerdict(
-  { meter, isEnforced, block }: Charge,
+  { meter, isEnforced, block, budgets }: Charge,
   retryAfterMs: number | undefined,
   event: EventResult | undefined,
 ): Verdict {
@@ -291,6 +297,7 @@ function toVerdict(
     verdict.blockedUntil = block.until;
     verdict.resetAt &&= Math.max(verdict.resetAt, block.until);
   }
+  budgets?.describe(verdict);
   return verdict;
 }
 

@@ -1,6 +1,7 @@
 /** The meters of policies with a `measure`. They turn each call into an increment, so the ledger sees only a sum. */
 
 import { greater } from "../../../base/index.ts";
+import { isNullLabel } from "../../labels.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
 import type { Measure } from "../../types.ts";
 import type { Call } from "./meters.ts";
@@ -36,10 +37,18 @@ const NO_LABEL: CommandRefusal = {
   code: "EVENT_CONFLICT",
   detail: "A period has one peak, so a reading takes no label. Use a subject or a policy for each label.",
 };
+const NO_LABELS: CommandRefusal = {
+  code: "POLICY_CONFLICT",
+  detail: "A policy with a measure has no labels. Send the event without them.",
+};
 
-function refuseCheck({ limits, hold, change, resets }: Check, { event }: Limit): CommandRefusal | undefined {
+function refuseCheck(
+  { limits, hold, change, resets }: Check,
+  { event, labels }: Limit,
+): CommandRefusal | undefined {
   if (hold !== undefined || change !== undefined) return NO_HOLD;
   if (resets === true) return NO_RESET;
+  if (event !== undefined && labels?.every(isNullLabel) === false) return NO_LABELS;
   return event !== undefined && limits.length > 1 ? NOT_ALONE : undefined;
 }
 

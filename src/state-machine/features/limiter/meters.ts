@@ -278,6 +278,16 @@ export class CounterMeter implements Meter {
     return this.#value;
   }
 
+  /** By how much `take` has changed the counter. */
+  get added(): bigint {
+    return this.#value - this.#before.value;
+  }
+
+  /** Only the period of a policy counts labels. */
+  protected get countsLabels(): boolean {
+    return false;
+  }
+
   /** When a fixed window ends if the call is counted. */
   get #windowEnd(): number | undefined {
     if (this.#target.period !== undefined || this.windowMs === undefined) return undefined;
@@ -373,8 +383,9 @@ export class CounterMeter implements Meter {
       if (isRetry) this.#value += hold?.hold?.by ?? 0n;
       const windowEnd = holdsForWindow ? this.#windowEnd : undefined;
       const heldUntil = check.hold && (windowEnd ?? holdExpiry(this.#time, check.hold, event));
+      const labels = limit.labels !== undefined && this.countsLabels ? limit.labels : undefined;
       const by = this.addEvent(
-        { id, at, label, hold, requested, heldUntil },
+        { id, at, label, labels, hold, requested, heldUntil },
         check.isUsage === true && event.hasPeriod,
       );
       result = { isHeld: heldUntil !== undefined, isDuplicate: false, by, at };

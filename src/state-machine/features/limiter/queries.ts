@@ -15,6 +15,8 @@ import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { AsEntry, Outcome } from "../../types.ts";
 import { liveState } from "../books/limit-states.ts";
+import { decideBudget, type PutBudget } from "../budgets/budget-changes.ts";
+import { toBudgetOutcome } from "../budgets/operation.ts";
 import type { PutOverride } from "../plans/override-changes.ts";
 import { stateKey } from "./meters.ts";
 import { toRuleOutcome } from "./operations/policy.ts";
@@ -25,7 +27,7 @@ export type LimiterQuery =
       readonly kind: "rules";
       readonly subjects: readonly { readonly policy: string; readonly subject?: string }[];
     }
-  | { readonly kind: "ruleChange"; readonly operation: PutPolicy | PutOverride }
+  | { readonly kind: "ruleChange"; readonly operation: PutPolicy | PutOverride | PutBudget }
   /** `withDeleted` appends the deleted policies whose periods are still stored. */
   | { readonly kind: "policies"; readonly withDeleted?: true }
   /** Reads the claims of counters (see period-target.ts). `skipsStored` leaves out the counters with a stored period. */
@@ -121,6 +123,8 @@ export function previewRuleChange(
   time: number,
 ): Answer<"ruleChange"> {
   const { operation, format } = query;
+  if (operation.kind === "budget")
+    return { kind: query.kind, outcome: toBudgetOutcome(decideBudget(workingSet, operation)) };
   const decision = decideRuleChange(
     workingSet,
     nextStamp({ ...workingSet.totals(), time }),

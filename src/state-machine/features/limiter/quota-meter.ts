@@ -62,6 +62,10 @@ export class QuotaMeter extends CounterMeter {
     return super.used + this.#balance.carried;
   }
 
+  protected override get countsLabels(): boolean {
+    return true;
+  }
+
   get account(): string | undefined {
     return this.#hasGrants ? periodKey(this.#quota.history.owner, "") : undefined;
   }

@@ -1,5 +1,6 @@
 /** The limits that a call is checked against. */
 
+import type { Labels } from "../../labels.ts";
 import type { PeriodProposal } from "../../storage/period-rows/types.ts";
 import type { NamedSubject, Rule } from "../../storage/rules/types.ts";
 import type { Expiry, Period } from "../../types.ts";
@@ -42,6 +43,8 @@ interface LimitBase {
   readonly event?: string | undefined;
   /** The label of the event. A settlement without one keeps that of its reservation. */
   readonly label?: string | undefined;
+  /** Only a policy with periods counts them. They need no event. */
+  readonly labels?: Labels | undefined;
   /** The request for an event has no amount, so `cost` is 1. Not in the fingerprint, because release 1.1.0 ignores it. */
   readonly lacksAmount?: true | undefined;
   /** For usage in a sliding window or a bucket: the part of `cost` that its reservation has counted. */

@@ -1,15 +1,27 @@
 /**
  * The encoding of a verdict. Absent fields are null.
  *
- *     [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?, held?, event?, extra?, [slot, until]?, blockedUntil?, measure?]
+ *     [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?, held?, event?, extra?, [slot, until]?, blockedUntil?, measure?, budget?]
+ *     budget  [name, max, used, held, isExceeded]
  */
 
+import { type Field, TEXT, tuple } from "../../storage/encoding/tuple.ts";
 import * as wire from "../../storage/encoding/wire.ts";
 import { decodeOptional } from "../../storage/encoding/wire.ts";
 import type { WireWriter } from "../../storage/encoding/wire-writer.ts";
 import { decodeBoolean, decodeChoice } from "../../storage/rules/codec.ts";
-import { MEASURES, type Verdict } from "../../types.ts";
+import { type BudgetVerdict, MEASURES, type Verdict } from "../../types.ts";
 import { decodeEventResult, encodeEventResult } from "../events/event-result.ts";
+
+const INT64: Field<bigint> = { encode: wire.wireInt64, decode: wire.decodeInt64 };
+
+const BUDGET = tuple<BudgetVerdict>({
+  name: TEXT,
+  max: INT64,
+  used: INT64,
+  held: INT64,
+  isExceeded: { encode: (value) => value, decode: decodeBoolean },
+});
 
 export function writeVerdict(out: WireWriter, verdict: Verdict): void {
   const { isExceeded, isEnforced, capacity, used, windowMs, resetAt, retryAfterMs, counter } = verdict;
@@ -29,6 +41,7 @@ export function writeVerdict(out: WireWriter, verdict: Verdict): void {
     slot && [wire.wireString(slot.id), slot.until],
     verdict.blockedUntil,
     verdict.measure && MEASURES.indexOf(verdict.measure),
+    verdict.budget && BUDGET.encode(verdict.budget),
   ]);
 }
 
@@ -48,6 +61,7 @@ export function decodeVerdict(value: unknown): Verdict {
     slot,
     blockedUntil,
     measure,
+    budget,
   ] = wire.decodeArray(value);
   const [id, until] = decodeOptional(slot, wire.decodeArray) ?? [];
   return {
@@ -65,5 +79,6 @@ export function decodeVerdict(value: unknown): Verdict {
     ...(wire.isSet(id) && { slot: { id: wire.decodeString(id), until: wire.decodeCount(until) } }),
     ...(wire.isSet(blockedUntil) && { blockedUntil: wire.decodeCount(blockedUntil) }),
     ...(wire.isSet(measure) && { measure: decodeChoice(measure, MEASURES) }),
+    ...(wire.isSet(budget) && { budget: BUDGET.decode(budget) }),
   };
 }

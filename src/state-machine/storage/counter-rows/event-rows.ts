@@ -3,12 +3,13 @@
  * An event belongs to an ID in the table `members`, and is removed with it. A recorded event has a
  * second row, which finds it by its position in the statement.
  *
- *     :ID         [at, [label]?] for a reservation, or [at, position, by, requested, time, value, held, revision, reserved?]
+ *     :ID         [at, [label?, labels?]?] for a reservation, or [at, position, by, requested, time, value, held, revision, reserved?]
  *     #POSITION   [id]
  */
 
 import type { Hash52 } from "../../../base/index.ts";
 import type { EventState } from "../../types.ts";
+import { decodeStoredLabels } from "../encoding/label-codec.ts";
 import * as wire from "../encoding/wire.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "../tables/packed-rows.ts";
 
@@ -60,7 +61,8 @@ function positionId(position: number): string {
   return `#${(9 + digits.length).toString(36)}${digits}`;
 }
 
-function encodeEvent({ at, label, record }: EventState): wire.Wire {
+function encodeEvent({ at, label, labels, record }: EventState): wire.Wire {
+  if (record === undefined && labels !== undefined) return [at, [label && wire.wireString(label), labels]];
   if (record === undefined) return label === undefined ? [at] : [at, [wire.wireString(label)]];
   const { position, by, requested, time, value, held, revision, reserved } = record;
   const amounts = [by, requested].map(wire.wireInt64);
@@ -73,7 +75,10 @@ function decodeEvent(fields: readonly unknown[]): EventState {
   const [timestamp, position, by, requested, time, value, held, revision, reserved] = fields;
   const at = wire.decodeCount(timestamp);
   if (!wire.isSet(position)) return { at };
-  if (Array.isArray(position)) return { at, label: wire.decodeString(position[0]) };
+  if (Array.isArray(position)) {
+    const label = wire.decodeOptional(position[0], wire.decodeString);
+    return { at, label, labels: wire.decodeOptional(position[1], decodeStoredLabels) };
+  }
   const record = {
     position: wire.decodeCount(position),
     by: wire.decodeInt64(by),

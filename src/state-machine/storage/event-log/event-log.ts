@@ -15,7 +15,7 @@ import { IdIndex } from "./id-index.ts";
 import { decodeEvent, EVENT_LOG, type LoggedEvent, type LogRows } from "./log-rows.ts";
 import { type Grouping, SUBTOTALS, type SubtotalRows, type Subtotals } from "./subtotals.ts";
 
-export type RecordedEvent = Pick<LoggedEvent, "id" | "at" | "label" | "record">;
+export type RecordedEvent = Pick<LoggedEvent, "id" | "at" | "label" | "labels" | "record">;
 
 export class EventLog {
   readonly #log: LogRows;
@@ -109,10 +109,10 @@ export class EventLog {
     else this.#sums.put(totals, "chains", key, { count: 1, amount: 0n });
     const chain = known ?? startChain(key, serial, this.#sums.sum("events", key));
     const { first, links } = chain;
-    for (const { id, at, label, record } of events) {
+    for (const { id, at, label, labels, record } of events) {
       assert(record.position === ++chain.count, "events: a statement has no gaps");
       const levels = countLevels(++chain.length);
-      const event = { chain: first, id, at, label, record, links: links.slice(0, levels) };
+      const event = { chain: first, id, at, label, labels, record, links: links.slice(0, levels) };
       totals.digest = digestAdd(totals.digest, this.#log.append(event));
       for (let level = 0; level < levels; level++) links[level] = serial;
       this.#index.add(totals, serial++, first, id);

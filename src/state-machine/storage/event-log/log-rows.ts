@@ -1,11 +1,13 @@
 /**
  * The recorded events of all counters, in the order of their serials.
  *
- *     event  [chain, id, at, time - at, position, by, value, revision, [serial - link ...], held?, requested?, reserved?, label?]
+ *     event  [chain, id, at, time - at, position, by, value, revision, [serial - link ...], held?, requested?, reserved?, label?, labels?]
  */
 
 import { crc32c, type Hash52, hash52 } from "../../../base/index.ts";
+import type { Labels } from "../../labels.ts";
 import type { EventRecord } from "../../types.ts";
+import { decodeStoredLabels } from "../encoding/label-codec.ts";
 import * as wire from "../encoding/wire.ts";
 import { WireWriter } from "../encoding/wire-writer.ts";
 import { decodeInteger, type Range, type StoredRows, type Table } from "../tables/table.ts";
@@ -16,6 +18,7 @@ export interface LoggedEvent {
   readonly id: string;
   readonly at: number;
   readonly label: string | undefined;
+  readonly labels?: Labels | undefined;
   readonly record: EventRecord;
   /** See chains.ts. */
   readonly links: readonly number[];
@@ -161,11 +164,12 @@ const REQUIRED_FIELDS = 9;
 function writeEvent(
   out: WireWriter,
   serial: number,
-  { chain, id, at, label, record, links }: LoggedEvent,
+  { chain, id, at, label, labels, record, links }: LoggedEvent,
 ): void {
   const { by, held, requested, reserved } = record;
-  const optional =
+  const withoutLabels =
     label !== undefined ? 4 : reserved !== undefined ? 3 : requested !== by ? 2 : Number(held !== 0n);
+  const optional = labels === undefined ? withoutLabels : 5;
   out.array(REQUIRED_FIELDS + optional);
   out.number(chain);
   out.string(id);
@@ -181,6 +185,7 @@ function writeEvent(
   if (optional > 1) out.int64(requested);
   if (optional > 2) out.int64(reserved);
   if (optional > 3) out.string(label);
+  if (optional > 4) out.value(labels);
 }
 
 export function decodeEvent({ serial, bytes }: LogRow): LoggedEvent {
@@ -198,6 +203,7 @@ export function decodeEvent({ serial, bytes }: LogRow): LoggedEvent {
     requested,
     reserved,
     label,
+    labels,
   ] = wire.unpackArray(bytes);
   const at = wire.decodeCount(timestamp);
   return {
@@ -205,6 +211,7 @@ export function decodeEvent({ serial, bytes }: LogRow): LoggedEvent {
     id: wire.decodeString(id),
     at,
     label: wire.decodeOptional(label, wire.decodeString),
+    labels: wire.decodeOptional(labels, decodeStoredLabels),
     record: {
       position: wire.decodeCount(position),
       by: wire.decodeInt64(by),

@@ -1,4 +1,4 @@
-/** The table `periods`, with caches of the stored periods and of series. row-ids.ts lists its rows. Every lookup is by ID. */
+/** The table `periods`, with caches of the stored periods, of series and of budgets. row-ids.ts lists its rows. Every lookup is by ID. */
 
 import * as wire from "../encoding/wire.ts";
 import { lineageSet, longestPeriodMs, readPast } from "../rules/past.ts";
@@ -6,6 +6,7 @@ import type { Policy, PolicySubject } from "../rules/types.ts";
 import type { KeyedTable } from "../tables/keyed-rows.ts";
 import { type Digest, PackedRows, type PackedTable, packedTable } from "../tables/packed-rows.ts";
 import type { StoredRows, WorkingSetOptions } from "../tables/table.ts";
+import { type Budget, BudgetRows } from "./budget-rows.ts";
 import { pageId, periodId, periodSet } from "./row-ids.ts";
 import { type Slot, SubjectCache } from "./subject-cache.ts";
 import type { CachedSeries, MaxChange, Referral, StoredPeriod } from "./types.ts";
@@ -38,6 +39,10 @@ const HAS_LEDGER = 16;
 const IS_ESTIMATED = 32;
 const IS_STRAY = 64;
 
+/** Whether a subject has budgets is cached as an empty page that no row has. The subject is looked up for its periods anyway. */
+const BUDGETS_SLOT = -1;
+const EMPTY_PAGE = Uint8Array.of(0x90);
+
 type Row = StoredPeriod | Page;
 
 /** @param slot - the name of a period, or the number of a page. */
@@ -50,6 +55,8 @@ function pageNumber(policy: Policy, time: number): number {
 }
 
 export class PeriodRows extends PackedRows {
+  readonly budgets: Omit<BudgetRows, "put">;
+  readonly #budgets: BudgetRows;
   readonly #cache: SubjectCache<Row>;
   readonly #series = new Map<string, CachedSeries>();
   #seriesCached = 0;
@@ -57,6 +64,27 @@ export class PeriodRows extends PackedRows {
   constructor(table: KeyedTable<[Uint8Array]>, stored: StoredRows, options: WorkingSetOptions) {
     super(table, stored);
     this.#cache = new SubjectCache(options, decodeRow);
+    this.#budgets = new BudgetRows(this, options);
+    this.budgets = this.#budgets;
+  }
+
+  mayHaveBudgets(owner: PolicySubject): boolean {
+    const { policy, subject } = owner;
+    if (!policy.hasBudgets) return false;
+    const known = this.#cache.find(readPast(policy).lineage, subject, BUDGETS_SLOT);
+    return known === undefined ? this.#cacheHasBudgets(owner) : known.row !== undefined;
+  }
+
+  /** @param budget - undefined deletes the budget. */
+  putBudget(totals: Digest, owner: PolicySubject, name: string, budget: Budget | undefined): void {
+    this.#budgets.put(totals, owner, name, budget);
+    // After a deletion, a stale true costs only a lookup.
+    if (budget !== undefined && !this.mayHaveBudgets(owner)) this.#cacheHasBudgets(owner);
+  }
+
+  #cacheHasBudgets(owner: PolicySubject): boolean {
+    const page = this.#budgets.list(owner, "", 1).length > 0 ? EMPTY_PAGE : undefined;
+    return this.#cache.put(readPast(owner.policy).lineage, owner.subject, BUDGETS_SLOT, page) !== undefined;
   }
 
   /** A subject in overage reads the history of its limit in every check, even in refused ones, so series are cached. */

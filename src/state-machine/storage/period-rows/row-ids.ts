@@ -7,6 +7,7 @@
  * | | `SUBJECT:#NUMBER` | a *page*: the starts and names of the subject's periods that start in a fixed span of time |
  * | | `SUBJECT:$` | the subject's account |
  * | | `SUBJECT:+ID` | a grant. The row is permanent, and the account has the newer copy while anything is left |
+ * | | `:budget SUBJECT:NAME` | a budget. A policy's budgets are adjacent, so that an export reads no other rows |
  * | | `:live COUNTDOWN SUBJECT` | nothing. The first such row has the latest expiry of any grant with something left |
  * | | `SERIES` | the length of a series of changes of `max` |
  * | | `SERIES NUMBER` | one change |
@@ -46,6 +47,9 @@ export const periodId = (subject: string, name: string): string => `${subject}:=
 export const pageId = (subject: string, number: number): string => `${subject}:#${number}`;
 export const accountId = (subject: string): string => `${subject}:$`;
 export const grantId = (subject: string, id: string): string => `${subject}:+${id}`;
+
+export const BUDGET_PREFIX = ":budget ";
+export const budgetId = (subject: string, name: string): string => `${BUDGET_PREFIX}${subject}:${name}`;
 
 export const POLICY_SERIES = ":policy";
 export const DELETION_SERIES = ":deletions";

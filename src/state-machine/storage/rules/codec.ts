@@ -2,8 +2,9 @@
  * The encodings of rules, which operations and rows share. Absent fields are null.
  *
  *     rule      max, algorithm, windowMs?, burst?, keepMs?                   `algorithm` is an index into `ALGORITHMS`
- *     policy    [unit?, enforce, zone?, anchor?, ...rule, lateMs?, hasIpSubjects?, notifyAt?, maxOverage?, notifyBelow?, blockMs?, measure?, keepEventsMs?]
+ *     policy    [unit?, enforce, zone?, anchor?, ...rule, lateMs?, hasIpSubjects?, notifyAt?, maxOverage?, notifyBelow?, blockMs?, measure?, keepEventsMs?, labels?]
  *     override  [max?, burst?, enforce?, zone?, anchor?, fullSubject?, maxOverage?]
+ *     budget    [max, notifyAt?, fullSubject?]
  *     patch     [[name, value?] ...]                                         sorted by the names of the API
  */
 
@@ -16,12 +17,15 @@ import {
 } from "../../../base/index.ts";
 import { MEASURES } from "../../types.ts";
 import { utf8Bytes } from "../../validate.ts";
+import { decodeLabelNames } from "../encoding/label-codec.ts";
+import { type Field, optional, TEXT, tuple } from "../encoding/tuple.ts";
 import * as wire from "../encoding/wire.ts";
 import { decodeOptional, MalformedBytes, type Wire } from "../encoding/wire.ts";
 import { PERIOD_UNITS } from "../periods/periods.ts";
 import { POLICY_NAME, policyProblem, SUBJECT_BYTES_MAX } from "./rules.ts";
 import {
   ALGORITHMS,
+  type BudgetSettings,
   type OverrideSettings,
   type PolicySettings,
   type Rule,
@@ -131,6 +135,7 @@ export function encodePolicySettings(settings: PolicySettings): Wire {
     settings.blockMs,
     settings.measure && MEASURES.indexOf(settings.measure),
     settings.keepEventsMs,
+    settings.labels,
   ]);
 }
 
@@ -151,6 +156,7 @@ export function decodePolicySettings(value: unknown): PolicySettings {
     ...(wire.isSet(rule[RULE_FIELDS + 5]) && { blockMs: decodeDuration(rule[RULE_FIELDS + 5]) }),
     ...(wire.isSet(rule[RULE_FIELDS + 6]) && { measure: decodeChoice(rule[RULE_FIELDS + 6], MEASURES) }),
     ...(wire.isSet(rule[RULE_FIELDS + 7]) && { keepEventsMs: decodeDuration(rule[RULE_FIELDS + 7]) }),
+    ...(wire.isSet(rule[RULE_FIELDS + 8]) && { labels: decodeLabelNames(rule[RULE_FIELDS + 8]) }),
   };
   const problem = policyProblem(settings);
   if (problem !== undefined) throw new MalformedBytes(problem);
@@ -191,6 +197,19 @@ export function decodeOverrideSettings(value: unknown): OverrideSettings {
   };
 }
 
+const BUDGET_FIELDS = {
+  max: { encode: wire.wireInt64, decode: decodeMax },
+  notifyAt: optional<readonly number[]>({ encode: (percentages) => percentages, decode: decodePercentages }),
+};
+
+export const BUDGET_SETTINGS: Field<BudgetSettings> = tuple<BudgetSettings>({
+  ...BUDGET_FIELDS,
+  fullSubject: optional(TEXT),
+});
+
+/** A budget in a result or in a record of a change. */
+export const SHOWN_BUDGET: Field<BudgetSettings> = tuple<Omit<BudgetSettings, "fullSubject">>(BUDGET_FIELDS);
+
 export function encodePatch(patch: RulePatch): Wire {
   return Object.entries(patch)
     .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -210,6 +229,7 @@ export function decodePatch(list: unknown, scope: FieldScope): RulePatch {
       if (kind === "amount") return [name, decodeAtLeast(value, min)];
       if (kind === "duration") return [name, decodeDuration(value)];
       if (kind === "percentages") return [name, decodePercentages(value)];
+      if (kind === "names") return [name, decodeLabelNames(value)];
       if (kind === "boolean") return [name, decodeBoolean(value)];
       const label = decodeLabel(value);
       return [

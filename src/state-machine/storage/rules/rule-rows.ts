@@ -2,7 +2,7 @@
  * Policies and overrides, as MessagePack. The policies form one set, and are all in memory from their first use. The
  * overrides of each lineage form another.
  *
- *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?, plans?, hasGrants?, replanned?, erased?]   see rules/codec.ts for the settings
+ *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?, plans?, hasGrants?, replanned?, erased?, hasBudgets?]   see rules/codec.ts for the settings
  *     override  [[calendar ...], settings?, newPeriod?, policy?, assignedZone?, assignedAnchor?]   the ID of the policy, unless it is the lineage
  */
 
@@ -179,6 +179,7 @@ function encodePolicy(policy: Policy): wire.Wire {
     policy.hasGrants,
     policy.replanned && STAMP.encode(policy.replanned),
     policy.erased,
+    policy.hasBudgets,
   ]);
   return [id, encodePolicySettings(settings), calendars, overrides, hasSubjectCalendars, closings, ...rest];
 }
@@ -196,6 +197,7 @@ function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
     hasGrants,
     replanned,
     erased,
+    hasBudgets,
   ] = wire.unpackArray(bytes);
   return {
     name,
@@ -210,6 +212,7 @@ function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
     ...(hasGrants === true && { hasGrants }),
     ...(wire.isSet(replanned) && { replanned: STAMP.decode(replanned) }),
     ...(wire.isSet(erased) && { erased: wire.decodeCount(erased) }),
+    ...(hasBudgets === true && { hasBudgets }),
   };
 }
 

@@ -2,6 +2,7 @@
 
 import { fieldNames, POLICY_FIELDS } from "../../../base/index.ts";
 import type { OpenTotals, RefusalCode } from "../../types.ts";
+import { hasLoneSurrogate, utf8Bytes } from "../../validate.ts";
 import { takesAnchor } from "../periods/periods.ts";
 import { closingProblem } from "./closing.ts";
 import { isWideSubject } from "./ip-subjects.ts";
@@ -20,6 +21,7 @@ import type {
 export const POLICY_NAME: RegExp = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 /** The longest escaped subject. It leaves room in a key for the longest policy name and period. */
 export const SUBJECT_BYTES_MAX = 400;
+const FULL_SUBJECT_BYTES_MAX = 16_384;
 
 /* The state machine checks these limits, so they must be the same on all nodes. */
 export const POLICIES_MAX = 1_000;
@@ -59,11 +61,19 @@ export function policyProblem(settings: PolicySettings): string | undefined {
     return "a policy needs window or per";
   const { lateMs, keepMs = Number.POSITIVE_INFINITY } = settings;
   if (lateMs !== undefined && settings.unit === undefined) return "lateEvents needs per";
-  for (const name of ["notifyAt", "notifyBelow", "maxOverage", "measure"] as const)
+  for (const name of ["notifyAt", "notifyBelow", "maxOverage", "measure", "labels"] as const)
     if (settings[name] !== undefined && settings.unit === undefined) return `${name} needs per`;
+  if (settings.labels !== undefined && settings.measure !== undefined)
+    return "a policy with a measure has no labels";
   if (settings.blockMs !== undefined && settings.windowMs === undefined) return "blockFor needs window";
   if (lateMs !== undefined && keepMs <= lateMs) return "expires must be longer than lateEvents";
   return ruleProblem(settings, settings.unit !== undefined) ?? calendarProblem(settings, settings);
+}
+
+/** @param owner - such as "an override". */
+export function fullSubjectProblem(owner: string, fullSubject: string = ""): string | undefined {
+  if (!hasLoneSurrogate(fullSubject) && utf8Bytes(fullSubject) <= FULL_SUBJECT_BYTES_MAX) return undefined;
+  return `the subject of ${owner} must be valid Unicode of at most ${FULL_SUBJECT_BYTES_MAX} bytes`;
 }
 
 /** Why a plan's or an override's limit does not fit the policy. */

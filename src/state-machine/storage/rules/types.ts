@@ -54,6 +54,14 @@ export interface PolicySettings extends Rule, Calendar {
   readonly measure?: Measure | undefined;
   /** How long after its end a period keeps its events; as long as its counter by default. */
   readonly keepEventsMs?: number | undefined;
+  /** The names of the labels that a check must give; never empty. */
+  readonly labels?: readonly string[] | undefined;
+}
+
+export interface BudgetSettings
+  extends Pick<PolicySettings, "notifyAt">,
+    Pick<OverrideSettings, "fullSubject"> {
+  readonly max: bigint;
 }
 
 /** The settings that decide how long a period stays open, and keeps its counter and its events, from the cluster time `since` on. */
@@ -79,6 +87,8 @@ export interface Policy {
   readonly plans?: number;
   /** Whether any subject has had a grant. */
   readonly hasGrants?: boolean;
+  /** Whether any subject has had a budget. */
+  readonly hasBudgets?: true;
   /** When a plan that had subjects last gained or lost this policy, from cluster version 7. */
   readonly replanned?: Stamp;
   /**
@@ -90,7 +100,9 @@ export interface Policy {
 
 /** The fields to change, by their names in the API and with their stored values. Null removes a field. */
 export type RulePatch = Readonly<
-  Partial<Record<FieldName, bigint | number | string | boolean | readonly number[] | null>>
+  Partial<
+    Record<FieldName, bigint | number | string | boolean | readonly number[] | readonly string[] | null>
+  >
 >;
 
 /** The settings that replace those of the policy for one subject. */

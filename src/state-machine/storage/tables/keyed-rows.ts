@@ -85,6 +85,8 @@ const ID_BYTES = 80;
 const SET_BYTES = 320;
 /** IDs are deleted in pages of this size, so that deleting a million needs no more memory than deleting a few. */
 const PAGE_IDS = 1_000;
+/** Most prefixes have fewer IDs than this. */
+const FIRST_PAGE_IDS = 16;
 
 /** The changes of one set that belong to one flush. */
 interface SetChanges<Values> {
@@ -210,6 +212,23 @@ export class KeyedRows<Values extends AnyValues> {
         added.push({ set, id, values: this.#unflushed(set, id) as Values });
     }
     return this.#withStored(added, set, start, limit);
+  }
+
+  /** The first `limit` rows of a set whose IDs begin with `prefix`, and sort after `prefix + after`. */
+  pageWithPrefix(set: string, prefix: string, after: string, limit: number): readonly KeyedRow<Values>[] {
+    let rows: readonly KeyedRow<Values>[] = [];
+    // A page continues into the rows of other prefixes, so it grows only while it finds more.
+    for (
+      let length = Math.min(FIRST_PAGE_IDS, limit);
+      length > 0;
+      length = Math.min(4 * length, limit - rows.length)
+    ) {
+      const page = this.page(set, rows.at(-1)?.id ?? prefix + after, length);
+      const own = page.filter(({ id }) => id.startsWith(prefix));
+      rows = rows.concat(own);
+      if (own.length < length) break;
+    }
+    return rows;
   }
 
   /** Deletes up to `limit` IDs of a set, lowest first, and calls `onDelete` for each. Returns how many it deleted. */

@@ -1,8 +1,18 @@
 /** The counters as operations see and change them, whether in a log entry or in a script. */
 
-import { assert } from "../../../base/index.ts";
-import { type EventState, type ExpiryRow, NO_AMOUNTS, type SmallValue, type Sum } from "../../types.ts";
+import { assert, TOTAL_BUDGET } from "../../../base/index.ts";
+import type { Labels } from "../../labels.ts";
+import {
+  type EventState,
+  type ExpiryRow,
+  type LabelSum,
+  NO_AMOUNTS,
+  NO_LABEL_SUM,
+  type SmallValue,
+  type Sum,
+} from "../../types.ts";
 import type { SumKind } from "../counter-rows/sum-rows.ts";
+import type { Draft } from "../encoding/wire.ts";
 import { SmallMap } from "../tables/small-map.ts";
 
 /**
@@ -63,6 +73,8 @@ export interface OpenCounter {
   latestState?: IdState | undefined;
   /** The sums that this log entry has changed. */
   sums: Sums | undefined;
+  /** What this log entry has added to the sums of labels. Reset when the counter is deleted. */
+  labelChanges: Map<string, Draft<LabelSum>> | undefined;
   /** Set if this log entry has changed {@link OpenCounters.overriddenUntil}. */
   overriddenUntil: number | undefined;
 }
@@ -78,9 +90,12 @@ export interface DirectUsage {
   readonly reserved: bigint | undefined;
   /** The timestamp of the increment, or of the reservation if the hold is that of an event. */
   readonly at: number | undefined;
+  /** The labels of that reservation. */
+  readonly labels?: Labels | undefined;
 }
 
 type Undo =
+  | { readonly kind: "label"; readonly change: Draft<LabelSum>; readonly before: LabelSum }
   | { readonly kind: "row"; readonly counter: OpenCounter; readonly before: OpenCounter }
   | {
       readonly kind: "id";
@@ -112,6 +127,8 @@ export abstract class OpenCounters {
 
   /** A sum before the current log entry. */
   protected abstract storedSum(counter: OpenCounter, kind: SumKind): Sum;
+
+  protected abstract storedLabelSum(counter: OpenCounter, label: string): LabelSum;
 
   protected abstract storedOverriddenUntil(counter: OpenCounter): number;
 
@@ -151,6 +168,7 @@ export abstract class OpenCounters {
     counter.cleared = true;
     // Drop the map of IDs instead of emptying it, because undoing a refused batch restores the same map object.
     counter.ids = undefined;
+    counter.labelChanges = undefined;
     counter.sums = NO_SUMS;
   }
 
@@ -183,6 +201,19 @@ export abstract class OpenCounters {
 
   held(counter: OpenCounter): bigint {
     return this.sum(counter, "holds").amount;
+  }
+
+  /** See `BudgetView`. */
+  budgetUsage(counter: OpenCounter, name: string): LabelSum {
+    if (name === TOTAL_BUDGET) {
+      const held = this.held(counter);
+      return { used: counter.value - held, held };
+    }
+    const stored = counter.existed && !counter.cleared ? this.storedLabelSum(counter, name) : NO_LABEL_SUM;
+    const change = counter.labelChanges?.get(name);
+    return change === undefined
+      ? stored
+      : { used: stored.used + change.used, held: stored.held + change.held };
   }
 
   mayHaveExpiredHolds(counter: OpenCounter): boolean {
@@ -224,12 +255,32 @@ export abstract class OpenCounters {
       this.#addToSum(counter, "holds", count, (hold?.hold?.by ?? 0n) - (current.hold?.hold?.by ?? 0n));
     }
     if (next.event?.record !== undefined) this.#addToSum(counter, "events", 1, next.event.record.by);
+    // Every operation that makes, resizes, settles or releases a hold comes through here.
+    if (current.event?.labels !== undefined)
+      this.addToLabels(counter, current.event.labels, 0n, -(current.hold?.hold?.by ?? 0n));
+    if (event?.labels !== undefined)
+      this.addToLabels(counter, event.labels, next.event?.record?.by ?? 0n, hold?.hold?.by ?? 0n);
+  }
+
+  /** Only a call without an event needs this. {@link putId} counts the labels of events. */
+  addToLabels(counter: OpenCounter, labels: Labels, used: bigint, held: bigint): void {
+    counter.labelChanges ??= new Map();
+    for (const label of labels) {
+      let change = counter.labelChanges.get(label);
+      if (change === undefined) {
+        change = { used: 0n, held: 0n };
+        counter.labelChanges.set(label, change);
+      }
+      this.#undoLog?.push({ kind: "label", change, before: { ...change } });
+      if (used !== 0n) change.used += used;
+      if (held !== 0n) change.held += held;
+    }
   }
 
   /** Follows the change of the counter and its ID. */
-  noteUsage(counter: OpenCounter, by: bigint, at?: number, reserved?: bigint): void {
+  noteUsage(counter: OpenCounter, by: bigint, at?: number, reserved?: bigint, labels?: Labels): void {
     const recorded = counter.value - this.held(counter) - by;
-    this.directUsage.push({ key: counter.key, recorded, by, reserved, at });
+    this.directUsage.push({ key: counter.key, recorded, by, reserved, at, labels });
   }
 
   #addToSum(counter: OpenCounter, kind: SumKind, count: number, amount: bigint): void {
@@ -257,6 +308,7 @@ export abstract class OpenCounters {
 
 function undo(step: Undo): void {
   if (step.kind === "row") Object.assign(step.counter, step.before);
+  else if (step.kind === "label") Object.assign(step.change, step.before);
   else if (step.before === undefined) step.counter.ids?.delete(step.name);
   else step.counter.ids?.set(step.name, step.before);
 }

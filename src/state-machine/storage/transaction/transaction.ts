@@ -2,6 +2,7 @@
 
 import { assert } from "../../../base/index.ts";
 import { type Behavior, findBehavior } from "../../behavior.ts";
+import type { Labels } from "../../labels.ts";
 import type {
   Author,
   Changed,
@@ -14,14 +15,17 @@ import type {
   SessionResponse,
   SessionRow,
 } from "../../types.ts";
+import { PERIODS } from "../period-rows/period-rows.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
 import {
   type DirectWrite,
   findNewExpiry,
   namesPeriod,
   refuseDirectWrite,
+  splitPeriodKey,
   type WrittenCounter,
 } from "./direct-writes.ts";
+import { type MetBudget, meetBudgets } from "./met-budgets.ts";
 import type { OpenCounter, OpenCounters } from "./open-counters.ts";
 import { WriteSet } from "./write-set.ts";
 
@@ -39,6 +43,8 @@ export interface CounterTransaction {
   hasDroppedEvents(counter: OpenCounter): boolean;
   /** Follows an increment that has created the counter of a period, and gives it the policy's expiry. See also new-periods.ts. */
   beginPeriod(counter: OpenCounter): void;
+  /** See `meetBudgets`. A counter that is no period of a policy has none. */
+  meetBudgets(counter: OpenCounter, labels: Labels | undefined): readonly MetBudget[];
 }
 
 export interface Transaction extends CounterTransaction {
@@ -83,6 +89,12 @@ export function beginTransaction(
       if (!behavior.ownsNamedPeriods) return;
       writeSet.setExpiry(counter, findNewExpiry(workingSet, rulesTime, counter.key));
       writeSet.newPeriods.push(counter.key);
+    },
+    meetBudgets(counter, labels) {
+      const owner = splitPeriodKey(workingSet, counter.key);
+      if (!owner?.policy.hasBudgets || !namesPeriod(workingSet, behavior, counter.key)) return [];
+      const budgetUsage = (_: string, name: string) => writeSet.budgetUsage(counter, name);
+      return meetBudgets({ periods: workingSet.rows(PERIODS), budgetUsage }, owner, counter.key, labels);
     },
   };
 }

@@ -2,7 +2,7 @@
 
 import { assert, digestAdd, digestRemove } from "../../../base/index.ts";
 import type { Behavior } from "../../behavior.ts";
-import { type ExpiryRow, NO_AMOUNTS, type OpenTotals, type Sum } from "../../types.ts";
+import { type ExpiryRow, type LabelSum, NO_AMOUNTS, type OpenTotals, type Sum } from "../../types.ts";
 import type { CounterRows } from "../counter-rows/counter-rows.ts";
 import { expiryRowHash } from "../counter-rows/expiry-rows.ts";
 import { idRowHash } from "../counter-rows/id-rows.ts";
@@ -31,7 +31,7 @@ export class WriteSet extends OpenCounters {
   readonly #journal: OpenCounter[] = [];
   /** How many more `once` IDs of deleted counters this log entry may remove. */
   idsRemovable: number;
-  /* The IDs without a hold that this entry has stored, and its new holds less those that it has ended. */
+  /* The IDs without a hold and the sums of labels that this entry has stored, and its new holds less those that it has ended. */
   idsAdded = 0;
   holdsAdded = 0;
   #haveExpiriesChanged = false;
@@ -82,6 +82,7 @@ export class WriteSet extends OpenCounters {
       latestId: undefined,
       latestState: undefined,
       sums: undefined,
+      labelChanges: undefined,
       overriddenUntil: undefined,
     };
     rows.setJournalPosition(slot, this.#journal.length);
@@ -131,6 +132,10 @@ export class WriteSet extends OpenCounters {
     return this.#totals.heldCounters ? sumRows.sum(kind, counter.key) : NO_AMOUNTS;
   }
 
+  protected storedLabelSum(counter: OpenCounter, label: string): LabelSum {
+    return this.#workingSet.labelSums.sum(this.#setOf(counter), label);
+  }
+
   protected storedOverriddenUntil({ key }: OpenCounter): number {
     return this.#workingSet.sumRows.overriddenUntil(this.#totals, key);
   }
@@ -145,6 +150,14 @@ export class WriteSet extends OpenCounters {
     let left = limit;
     for (const set of this.#workingSet.idRows.setsBefore(key, idSetName(key, row))) {
       left -= this.#removeIds(set, left);
+      if (left === 0) break;
+    }
+    // Which empty sets a table lists depends on its flushes, so each table needs its own loop.
+    const { labelSums } = this.#workingSet;
+    for (const set of left > 0 && labelSums.mayHaveRows
+      ? labelSums.setsBefore(key, idSetName(key, row))
+      : []) {
+      left -= this.#removeLabelSums(set, left);
       if (left === 0) break;
     }
     if (left === 0) {
@@ -177,7 +190,7 @@ export class WriteSet extends OpenCounters {
    * is then empty, and can be used again.
    */
   finish(): void {
-    const { sumRows } = this.#workingSet;
+    const { sumRows, labelSums } = this.#workingSet;
     const changed: OpenCounter[] = [];
     let isSorted = true;
     let latest = 0;
@@ -191,6 +204,8 @@ export class WriteSet extends OpenCounters {
       if (events !== undefined && (counter.cleared || !this.#logsEvents))
         sumRows.put(this.#totals, "events", counter.key, this.#logsEvents ? NO_AMOUNTS : events);
       if (counter.ids !== undefined) this.#storeIds(counter, counter.ids);
+      if (counter.labelChanges !== undefined)
+        this.idsAdded += labelSums.addAll(this.#totals, this.#setOf(counter), counter.labelChanges);
       if (!this.#storeRow(counter)) continue;
       changed.push(counter);
       isSorted &&= counter.revision > latest;
@@ -206,7 +221,7 @@ export class WriteSet extends OpenCounters {
   }
 
   /**
-   * Removes the `once` IDs of a deleted counter. If there are too many for this log entry, later entries remove the
+   * Removes the `once` IDs and the sums of labels of a deleted counter. If there are too many for this log entry, later entries remove the
    * rest, and new IDs go into a new set (see `Generation` in types.ts).
    */
   #clear(counter: OpenCounter): void {
@@ -217,7 +232,8 @@ export class WriteSet extends OpenCounters {
     this.#workingSet.newHolds.storeSet(set);
     const limit = this.#removable();
     counter.set = undefined;
-    if (this.#removeIds(set, limit) === limit) {
+    const left = limit - this.#removeIds(set, limit);
+    if (this.#removeLabelSums(set, left) === left) {
       const since = this.#totals.revision;
       this.#replaceExpiry(generation, { key, at: this.#dueNow, generation: { since } });
     } else if (generation?.at === NOTHING_LEFT) this.#replaceExpiry(generation, undefined);
@@ -252,6 +268,13 @@ export class WriteSet extends OpenCounters {
     return removed;
   }
 
+  #removeLabelSums(set: string, limit: number): number {
+    const { labelSums } = this.#workingSet;
+    const removed = labelSums.mayHaveRows ? labelSums.removeLowest(this.#totals, set, limit) : 0;
+    this.idsRemovable -= removed;
+    return removed;
+  }
+
   #generationOf(key: string): ExpiryRow | undefined {
     return this.#totals.ends === 0 ? undefined : this.#workingSet.expiryRows.generation(key);
   }
@@ -266,7 +289,7 @@ export class WriteSet extends OpenCounters {
     ids.forEach((state, id) => {
       const { event, storedEvent, isStored } = state;
       if (this.#logsEvents && event?.record !== undefined && event !== storedEvent) {
-        recorded.push({ id, at: event.at, label: event.label, record: event.record });
+        recorded.push({ id, at: event.at, label: event.label, labels: event.labels, record: event.record });
         // A settlement removes the rows of its reservation.
         if (isStored) this.#storeId(counter, id, { ...state, isPresent: false, event: undefined });
       } else this.#storeId(counter, id, state);

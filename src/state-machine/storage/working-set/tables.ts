@@ -2,6 +2,7 @@ import { COUNTERS } from "../counter-rows/counter-rows.ts";
 import { EVENTS } from "../counter-rows/event-rows.ts";
 import { EXPIRIES } from "../counter-rows/expiry-rows.ts";
 import { IDS } from "../counter-rows/id-rows.ts";
+import { LABEL_SUMS } from "../counter-rows/label-sum-rows.ts";
 import { SMALL_VALUES } from "../counter-rows/small-rows.ts";
 import { SUMS } from "../counter-rows/sum-rows.ts";
 import { CHAINS } from "../event-log/chains.ts";
@@ -39,4 +40,5 @@ export const TABLES: readonly Table[] = [
   RUNS,
   SUBTOTALS,
   PLANS,
+  LABEL_SUMS,
 ];

@@ -6,13 +6,21 @@
  * Nothing that the state machine can observe depends on which rows are in memory or on when they are flushed.
  */
 
-import { assert, defined } from "../../../base/index.ts";
-import type { CounterRow, EventState, ExpiryRow, Totals } from "../../types.ts";
+import { assert, defined, TOTAL_BUDGET } from "../../../base/index.ts";
+import {
+  type CounterRow,
+  type EventState,
+  type ExpiryRow,
+  type LabelSum,
+  NO_LABEL_SUM,
+  type Totals,
+} from "../../types.ts";
 import { ChangeHistory, type ChangesPage } from "../counter-rows/change-history.ts";
 import { COUNTERS, type CounterRows } from "../counter-rows/counter-rows.ts";
 import { EVENTS, type EventRows } from "../counter-rows/event-rows.ts";
 import { EXPIRIES, type ExpiryRows } from "../counter-rows/expiry-rows.ts";
 import { IDS } from "../counter-rows/id-rows.ts";
+import { LABEL_SUMS, type LabelSumRows } from "../counter-rows/label-sum-rows.ts";
 import { NewHolds } from "../counter-rows/new-holds.ts";
 import { SMALL_VALUES, type SmallRows } from "../counter-rows/small-rows.ts";
 import { SUMS, type SumRows } from "../counter-rows/sum-rows.ts";
@@ -42,6 +50,7 @@ export class WorkingSet {
   readonly idRows: KeyedRows<[]>;
   readonly eventRows: EventRows;
   readonly sumRows: SumRows;
+  readonly labelSums: LabelSumRows;
   readonly smallRows: SmallRows;
   readonly outcomeRows: OutcomeRows;
   readonly sessionRows: SessionRows;
@@ -69,6 +78,7 @@ export class WorkingSet {
     this.idRows = this.rows(IDS);
     this.eventRows = this.rows(EVENTS);
     this.sumRows = this.rows(SUMS);
+    this.labelSums = this.rows(LABEL_SUMS);
     this.smallRows = this.rows(SMALL_VALUES);
     this.outcomeRows = this.rows(OUTCOMES);
     this.sessionRows = this.rows(SESSIONS);
@@ -151,6 +161,14 @@ export class WorkingSet {
     this.evict();
     if (!isVisible(row, this.#totals.time)) return undefined;
     return row.type === undefined ? this.withHeld(row) : { ...row, small: this.smallRows.value(key) };
+  }
+
+  /** See `BudgetView`. */
+  budgetUsage(key: string, name: string): LabelSum {
+    const row = this.read(key);
+    if (row === undefined) return NO_LABEL_SUM;
+    if (name === TOTAL_BUDGET) return { used: row.value - (row.held ?? 0n), held: row.held ?? 0n };
+    return this.labelSums.sum(idSetName(key, this.expiryRows.generation(key)), name);
   }
 
   /** Returns undefined if the ID is free. @param set - the name of the counter's set of IDs. */

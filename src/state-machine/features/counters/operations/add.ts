@@ -205,7 +205,8 @@ function countEvent(
   const by = reserved + result.value - before;
   if (counter.exists && isHold) writeSet.putId(counter, id, { ...writeSet.id(counter, id), event: { at } });
   else if (counter.exists) recordEvent(transaction, counter, id, { at, by, requested: add.by });
-  if (known.hold !== undefined) writeSet.noteUsage(counter, by, known.event?.at, reserved);
+  if (known.hold !== undefined)
+    writeSet.noteUsage(counter, by, known.event?.at, reserved, known.event?.labels);
   else if (isPeriod && !isHold && by > 0n) writeSet.noteUsage(counter, by, at);
   // The result is new, so it can take further fields.
   const reported: Draft<Changed> = withHeld(transaction, withHold(transaction, counter, id, result));

@@ -1,6 +1,8 @@
 /** The fields of a check's limits, and the validation, size, fingerprint, cluster version and encoding that follow from them. */
 
+import { LABELS_VERSION } from "../../../../base/index.ts";
 import { badId } from "../../../storage/encoding/fields.ts";
+import { decodeRequestedLabels } from "../../../storage/encoding/label-codec.ts";
 import * as wire from "../../../storage/encoding/wire.ts";
 import { MalformedBytes, type Wire } from "../../../storage/encoding/wire.ts";
 import { LABEL_BYTES_MAX } from "../../../storage/event-log/subtotals.ts";
@@ -142,6 +144,19 @@ const FIELDS: { readonly [Name in FieldName]: Field<NonNullable<Fields[Name]>> }
       form: "column",
       encode: (reserved) => (reserved === undefined ? null : wire.wireInt64(reserved)),
       decode: (value, isUsage) => (isUsage ? wire.decodeOptional(value, decodeMax) : undefined),
+    },
+  },
+  labels: {
+    problem: "none",
+    bytes: { count: (labels) => 1 + sumBytes(labels, (label) => 2 + utf8Bytes(label)) },
+    // A label has no control characters.
+    fingerprint: { pass: 2, part: (labels) => ` ${labels.join("\n")}` },
+    version: LABELS_VERSION,
+    wire: {
+      form: "extension",
+      encode: (labels, previous) => labels === previous?.labels || labels,
+      decode: (value, _, previous) =>
+        (value === true && previous?.labels) || wire.decodeOptional(value, decodeRequestedLabels),
     },
   },
 };

@@ -2,8 +2,8 @@
  * Checks limits, and counts their costs if all allow the call.
  *
  *     [18, [limit ...], resets?, [event ...]?, hold?, isUsage?]
- *     [32, [limit ...], resets?, [event ...]?, hold?, isUsage?, [[proposal?, ifClosed?, running?, address?, label?] ...], isRelease?]   see billing/proposal-codec.ts
- *               A proposal of `true` repeats that of the previous limit.
+ *     [32, [limit ...], resets?, [event ...]?, hold?, isUsage?, [[proposal?, ifClosed?, running?, address?, label?, labels?] ...], isRelease?]   see billing/proposal-codec.ts
+ *               A proposal or labels of `true` repeat those of the previous limit.
  *               Both tags can have a ninth and a tenth field, [lacksAmount ...] and [reserved ...].
  *     limit     [cost, at?, periods?, policy, subject] or [cost, at?, periods?, key, per?, ...rule]
  *     periods   [serial, from, until, [name, from, until, calendar, mayCollide] ...]   the candidates, then the others

@@ -10,7 +10,7 @@
  *     result  [overrides, startsPeriod, before?, after?]
  */
 
-import { MEASURES_VERSION, RESTORED_OVERRIDES_VERSION } from "../../../../base/index.ts";
+import { LABELS_VERSION, MEASURES_VERSION, RESTORED_OVERRIDES_VERSION } from "../../../../base/index.ts";
 import { badKey, decodeMs } from "../../../storage/encoding/fields.ts";
 import {
   decodeCount,
@@ -35,7 +35,7 @@ import {
   encodePolicySettings,
   wireParts,
 } from "../../../storage/rules/codec.ts";
-import { nextStamp } from "../../../storage/rules/rules.ts";
+import { fullSubjectProblem, nextStamp } from "../../../storage/rules/rules.ts";
 import {
   type Definition,
   encodedOutcome,
@@ -44,7 +44,7 @@ import {
 } from "../../../storage/transaction/definition.ts";
 import { done, refused, type Transaction } from "../../../storage/transaction/transaction.ts";
 import type { Outcome } from "../../../types.ts";
-import { hasLoneSurrogate, utf8Bytes } from "../../../validate.ts";
+import { utf8Bytes } from "../../../validate.ts";
 import { RESOLVED_ANCHOR, RESOLVED_ANCHOR_BYTES } from "../../billing/proposal-codec.ts";
 import { catchUpSubject } from "../../plans/assignments.ts";
 import type { PutOverride, RuleResult } from "../../plans/override-changes.ts";
@@ -58,7 +58,8 @@ const RESOLVED_OVERRIDE_TAG = 40;
 const RESTORED_OVERRIDE_TAG = 46;
 /** An upper bound for the encoded size of a policy's name and settings, or of an override without its subject. */
 const SETTINGS_BYTES = 390;
-const FULL_SUBJECT_BYTES_MAX = 16_384;
+/** Likewise for the names of a policy's labels, which an operation can have three times. */
+const LABELS_BYTES = 540;
 
 function isExtended(operation: PutPolicy | PutOverride): boolean {
   if (operation.kind === "policy" && operation.settings?.algorithm === "concurrent") return true;
@@ -73,16 +74,21 @@ function settingsBytes(operation: PutPolicy | PutOverride): number {
   return isExtended(operation) ? 2 * SETTINGS_BYTES : SETTINGS_BYTES;
 }
 
-function hasVersion13Field({ settings, patch = {} }: PutPolicy): boolean {
+function hasMeasuresField({ settings, patch = {} }: PutPolicy): boolean {
   return (
     (settings?.measure ?? settings?.keepEventsMs) !== undefined || "measure" in patch || "keepEvents" in patch
   );
 }
 
+function hasLabels({ settings, requested, patch = {} }: PutPolicy): boolean {
+  return (settings?.labels ?? requested?.labels) !== undefined || "labels" in patch;
+}
+
 export const POLICY: Definition<PutPolicy> = {
   tags: [POLICY_TAG, EXTENDED_POLICY_TAG],
-  version: (operation) => (hasVersion13Field(operation) ? MEASURES_VERSION : 0),
-  bytes: settingsBytes,
+  version: (operation) =>
+    Math.max(hasMeasuresField(operation) ? MEASURES_VERSION : 0, hasLabels(operation) ? LABELS_VERSION : 0),
+  bytes: (operation) => settingsBytes(operation) + (hasLabels(operation) ? LABELS_BYTES : 0),
   textProblem: () => undefined,
   ...tupleCodec<PutPolicy>(
     (operation) => {
@@ -125,11 +131,8 @@ export const OVERRIDE: Definition<PutOverride> = {
     settingsBytes(operation) +
     (operation.resolved ? RESOLVED_ANCHOR_BYTES : 0) +
     utf8Bytes(operation.subject + (operation.address ?? "") + (operation.settings?.fullSubject ?? "")),
-  textProblem({ policy, subject, settings: { fullSubject = "" } = {} }) {
-    const isValid = !hasLoneSurrogate(fullSubject) && utf8Bytes(fullSubject) <= FULL_SUBJECT_BYTES_MAX;
-    if (isValid) return badKey({ key: `${policy}:${subject}` });
-    return `the subject of an override must be valid Unicode of at most ${FULL_SUBJECT_BYTES_MAX} bytes`;
-  },
+  textProblem: ({ policy, subject, settings }) =>
+    fullSubjectProblem("an override", settings?.fullSubject) ?? badKey({ key: `${policy}:${subject}` }),
   ...tupleCodec(encodeOverride, decodeOverride),
   fingerprint: ({ address, requested, ...operation }) => {
     const given = requested && { settings: { ...requested, fullSubject: operation.settings?.fullSubject } };

@@ -1,0 +1,154 @@
+/** The labels and budgets of one limit of a check. A budget refuses calls and sends notices, and never changes the ledger. */
+
+import { TOTAL_BUDGET } from "../../../base/index.ts";
+import { hasName, type Labels, mergeLabels } from "../../labels.ts";
+import type { Draft } from "../../storage/encoding/wire.ts";
+import type { PolicySubject } from "../../storage/rules/types.ts";
+import {
+  describeLeast,
+  leftInBudget,
+  type MetBudget,
+  meetBudgets,
+} from "../../storage/transaction/met-budgets.ts";
+import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
+import type { EventResult, Verdict } from "../../types.ts";
+import type { Change, LimitView } from "../books/view.ts";
+import { type BudgetedPeriod, findBudgetNotices } from "../budgets/notices.ts";
+import type { Call, CounterMeter, OpenEvent } from "./meters.ts";
+import type { Limit } from "./types.ts";
+import { isRefusal } from "./verdict.ts";
+
+interface Target {
+  readonly owner: PolicySubject;
+  /** Undefined if a rule in the request names a period that is not stored. */
+  readonly period: BudgetedPeriod["period"] | undefined;
+  readonly meter: CounterMeter;
+  readonly limit: Limit;
+  readonly event: OpenEvent | undefined;
+}
+
+/** Whether a call in this policy needs a `CallBudgets`. Any other call pays nothing for labels. */
+export function usesLabels({ policy }: PolicySubject, { labels }: Limit): boolean {
+  return (policy.hasBudgets ?? policy.settings.labels ?? labels) !== undefined && !policy.settings.measure;
+}
+
+export class CallBudgets {
+  readonly #view: LimitView;
+  readonly #target: Target;
+  /** A rule in the request has no labels. */
+  readonly #given: Labels | undefined;
+  /* `check` sets these fields. */
+  #labels: Labels | undefined;
+  #met: readonly MetBudget[] | undefined;
+  #exceeded: MetBudget[] | undefined;
+  #staysInPeriod = false;
+
+  constructor(view: LimitView, target: Target) {
+    this.#view = view;
+    this.#target = target;
+    this.#given = "policy" in target.limit ? target.limit.labels : undefined;
+  }
+
+  get isExceeded(): boolean {
+    return this.#exceeded !== undefined;
+  }
+
+  /** Finds the budgets that a call exceeds, or returns the name that it lacks. The meter must not have counted the call already. */
+  check({ check, step }: Call): CommandRefusal | undefined {
+    const { limit, event } = this.#target;
+    const settles = event?.state === "held";
+    const isExempt = check.isUsage === true || check.resets === true || limit.cost < 0n;
+    const missing =
+      isExempt || settles || step !== "new" || limit.cost === 0n ? undefined : this.#findMissing();
+    if (missing !== undefined) return lacksLabel(missing);
+    this.#labels = mergeLabels(settles ? event.event?.labels : undefined, this.#given);
+    this.#met = this.#meet(this.#labels);
+    this.#staysInPeriod = limit.at !== undefined || (settles && check.hold === undefined);
+    if (isExempt) return undefined;
+    for (const met of this.#met) {
+      const amount = limit.cost - this.#reservedIn(met);
+      if (amount <= leftInBudget(met) || (settles && amount <= 0n)) continue;
+      this.#exceeded ??= [];
+      this.#exceeded.push(met);
+    }
+    return undefined;
+  }
+
+  /** Follows `Meter.take`, and appends what must be stored after the meter. An event stores its own labels. */
+  take(result: EventResult | undefined, changed: Change[]): void {
+    const { meter } = this.#target;
+    const by = result?.by ?? meter.added;
+    const labels = this.#labels;
+    if (result === undefined && by === 0n) return;
+    if (result === undefined && labels !== undefined)
+      changed.push({ store: (writer) => writer.addToLabels(meter.key, labels, by) });
+    for (const met of this.#met ?? []) {
+      met.held -= this.#reservedIn(met);
+      if (result?.isHeld) met.held += by;
+      else met.used += by;
+      this.#notify(changed, met, undefined);
+    }
+  }
+
+  reportRefusal(changed: Change[]): void {
+    for (const met of this.#exceeded ?? []) this.#notify(changed, met, this.#target.limit.cost);
+  }
+
+  /** Adds the budget with the least left. A budget refuses even if the quota is not enforced. */
+  describe(verdict: Draft<Verdict>): void {
+    const exceeded = this.#exceeded;
+    const budget = describeLeast(exceeded ?? this.#met ?? this.#meetAsStored(), exceeded !== undefined);
+    if (budget !== undefined) verdict.budget = budget;
+    if (exceeded === undefined) return;
+    const own = this.#waitMs(exceeded);
+    const other = isRefusal(verdict) ? verdict.retryAfterMs : 0;
+    verdict.retryAfterMs = own === undefined || other === undefined ? undefined : Math.max(own, other);
+    verdict.isExceeded = true;
+    verdict.isEnforced = true;
+  }
+
+  #findMissing(): string | undefined {
+    const { owner, limit } = this.#target;
+    if (!("policy" in limit)) return undefined;
+    return owner.policy.settings.labels?.find((name) => !this.#given?.some((label) => hasName(label, name)));
+  }
+
+  #meet(labels: Labels | undefined): readonly MetBudget[] {
+    return meetBudgets(this.#view, this.#target.owner, this.#target.meter.key, labels);
+  }
+
+  /** A repeat or a renewal changes no label. */
+  #meetAsStored(): readonly MetBudget[] {
+    const { event } = this.#target;
+    const isKnown = event !== undefined && event.state !== "free";
+    return this.#meet(isKnown ? event.event?.labels : mergeLabels(undefined, this.#given));
+  }
+
+  /** The part of the budget's `held` that the call replaces. That hold may have expired. */
+  #reservedIn({ budget: { name } }: MetBudget): bigint {
+    const { event } = this.#target;
+    const reserved = event?.hold?.hold?.by;
+    if (reserved === undefined) return 0n;
+    return name === TOTAL_BUDGET || event?.event?.labels?.includes(name) ? reserved : 0n;
+  }
+
+  #waitMs(exceeded: readonly MetBudget[]): number | undefined {
+    const { limit, meter } = this.#target;
+    const { resetAt = 0 } = meter;
+    const neverFits = this.#staysInPeriod || exceeded.some(({ budget }) => limit.cost > budget.settings.max);
+    return neverFits || resetAt <= this.#view.time ? undefined : resetAt - this.#view.time;
+  }
+
+  #notify(changed: Change[], met: MetBudget, refused: bigint | undefined): void {
+    const { owner, period } = this.#target;
+    const notices = period && findBudgetNotices(this.#view.time, { owner, period }, met, refused);
+    if (notices !== undefined) changed.push(notices);
+  }
+}
+
+function lacksLabel(name: string): CommandRefusal {
+  return {
+    code: "POLICY_CONFLICT",
+    detail: `The policy lists the label ${name}, and the check lacks it. Send its value in labels, or null for none.`,
+  };
+}
