@@ -1,4 +1,4 @@
-/** Erases subjects on three real nodes, and follows "Remove an erased name from the disks" in docs/operations/backups.md. */
+/** Erases subjects on three real nodes, and follows docs/operations/remove-erased-names.md. */
 
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -175,9 +175,8 @@ async function shrinkNode(cluster: ProcessCluster, id: string): Promise<void> {
 
 /** Takes the commands and the metric of steps 1 and 2 from the manual. */
 async function followManual(cluster: ProcessCluster): Promise<void> {
-  const page = readFileSync(join(ROOT, "docs/operations/backups.md"), "utf8");
-  const section = page.slice(page.indexOf("## Remove an erased name from the disks"));
-  const lines = [...section.matchAll(/```sh\n(.*?)\n```/gs)].flatMap(([, block = ""]) => block.split("\n"));
+  const page = readFileSync(join(ROOT, "docs/operations/remove-erased-names.md"), "utf8");
+  const lines = [...page.matchAll(/```sh\n(.*?)\n```/gs)].flatMap(([, block = ""]) => block.split("\n"));
   expect(lines.map((line) => line.split(" ")[0])).toEqual([
     "raftally",
     "sleep",

@@ -1,7 +1,7 @@
 /** The code blocks that need special treatment. A block that no test can run is marked in its document (see blocks.ts). */
 
 /**
- * Blocks of docs/operations/ that need several machines or a certain history. runbook.long.test.ts plays them in an order that
+ * Blocks of the operators' pages that need several machines or a certain history. runbook.long.test.ts plays them in an order that
  * suits a cluster. Each is named by a text that no other block has.
  */
 export const PLAYED: readonly string[] = [
@@ -40,14 +40,14 @@ export const PLAYED: readonly string[] = [
   "$ curl -s -D - -X POST http://10.0.0.2:4000",
 ];
 
-const RUNBOOKS = "docs/operations/";
+const RUNBOOKS = /^docs\/(?:operations\/|reference\/backups\.md$)/;
 
 /** Whether a block is the one that this entry of {@link PLAYED} names. */
 export function isPlayed(
   { file, text }: { readonly file: string; readonly text: string },
   part: string,
 ): boolean {
-  return file.startsWith(RUNBOOKS) && `\n${text}\n`.includes(part);
+  return RUNBOOKS.test(file) && `\n${text}\n`.includes(part);
 }
 
 /** Blocks that run until they are stopped. They continue in the background when their output matches `until`. */
