@@ -28,6 +28,7 @@ interface Values extends Settings {
   readonly host?: string;
   readonly urlChanged?: boolean;
   readonly concurrency?: number;
+  readonly groupBy?: string;
   readonly previousSecretUntil?: string;
 }
 
@@ -70,7 +71,7 @@ const PREDICATES: Readonly<Record<ChangeKind, (change: Change) => string>> = {
     (dropped === undefined ? "" : `dropped the events of ${countOf(dropped, "period")}, `) +
     `and removed ${countOf(removed, "period")}`,
   rebill: describeRebill,
-  budget: ({ whom, name, policy }) => `changed ${whom}'s budget ${name} in ${policy}`,
+  budget: describeBudget,
   token: describeToken,
   access: describeAccess,
   webhook: describeWebhook,
@@ -182,6 +183,16 @@ function describeOverride(change: Change): string {
   return joinClauses([describe(), newPeriod && "started a new period"]);
 }
 
+function describeBudget(change: Change): string {
+  const { whom, policy, name = "", before, after } = change;
+  const target = `${whom}'s budget ${name.replace(/(?<==).*/, quoteIfNeeded)} in ${policy}`;
+  if (before === undefined) return `created ${target} (${listSettings(after ?? {}, change)})`;
+  if (after === undefined) return `deleted ${target} (${listSettings(before, change)})`;
+  return (
+    describeNewMax(target, before, after, change) ?? `changed ${target} (${listEdits(before, after, change)})`
+  );
+}
+
 function describeAssignment(change: Change): string {
   const { whom, before = {}, after = {}, asOf, outdated, newPeriod } = change;
   const calendar = (["anchor", "zone"] as const).map((name) => {
@@ -274,11 +285,12 @@ function describeWebhook({ name, before, after }: Change): string {
   const target = `the webhook ${name}`;
   if (before === undefined) return `added ${target} at ${after?.host}`;
   if (after === undefined) return `removed ${target} at ${before.host}`;
-  const { concurrency = 1 } = after;
+  const { concurrency = 1, groupBy = "label" } = after;
   const hosts = before.host === after.host ? `at ${after.host}` : `from ${before.host} to ${after.host}`;
   const edits = joinClauses([
     after.urlChanged && `changed the URL of ${target} ${hosts}`,
     (before.concurrency ?? 1) !== concurrency && `set the concurrency of ${target} to ${concurrency}`,
+    before.groupBy !== after.groupBy && `made ${target} divide periods by ${groupBy}`,
     before.previousSecretUntil !== after.previousSecretUntil && `rotated the secret of ${target}`,
   ]);
   return edits || `retried the parked messages of ${target}`;

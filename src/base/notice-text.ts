@@ -1,5 +1,6 @@
 interface NoticeFacts {
   readonly kind: string;
+  readonly budget?: string;
   readonly percent?: number;
   readonly limit: bigint;
   readonly cost?: bigint;
@@ -8,7 +9,9 @@ interface NoticeFacts {
 
 /** Says in a few words what a notice reports, such as "reached 80% of 1000". A kind of a later release is shown by its name. */
 export function formatNotice(notice: NoticeFacts, format: (amount: bigint) => string = String): string {
-  const { kind, percent, limit, cost = 0n, remaining = 0n } = notice;
+  const { kind, budget, percent, limit, cost = 0n, remaining = 0n } = notice;
+  if (kind === "budget")
+    return `budget ${budget} ${formatNotice({ ...notice, kind: percent === undefined ? "refused" : "threshold" }, format)}`;
   if (kind === "threshold") return `reached ${percent}% of ${format(limit)}`;
   if (kind === "low") return `${format(remaining)} left`;
   if (kind === "refused") return `refused a cost of ${format(cost)}, with ${format(remaining)} left`;

@@ -2,7 +2,7 @@
 
 /** A check's result does not separate `credit`, `overage` and an override of 0. Without the subject's rules, all are `balance`. */
 export type RefusalCause =
-  | ("rate" | "allowance" | "concurrency" | "holds" | "blocked" | "tooLarge")
+  | ("rate" | "allowance" | "concurrency" | "holds" | "blocked" | "tooLarge" | "budget")
   | ("balance" | "credit" | "overage" | "disabled");
 
 interface RefusedCheck extends Readonly<Record<"cost" | "limit" | "held", bigint>> {
@@ -33,6 +33,8 @@ export function findRefusalCause(check: RefusedCheck): RefusalCause {
 export function formatRefusal(
   refusal: Readonly<Record<"cost" | "limit" | "remaining", bigint>> & {
     readonly cause?: string;
+    /** The name of the budget, whose amounts are `limit` and `remaining`. */
+    readonly budget?: string | undefined;
     readonly measure?: string | undefined;
   },
   format: (amount: bigint) => string = String,
@@ -48,6 +50,7 @@ export function formatRefusal(
     holds: `and ${left} ${were} left, because holds had reserved the rest`,
     blocked: "but the subject was blocked for exceeding its limit",
     tooLarge: `which never fits the limit of ${max}`,
+    budget: `and the budget ${refusal.budget} had ${left} of ${max} left`,
     balance: `and ${left} ${were} available, including any credit and overage`,
     credit: `and ${left} of ${limit > 0n ? "allowance and " : ""}credit ${were} left`,
     overage: `and ${left} ${were} left before the cap on overage`,

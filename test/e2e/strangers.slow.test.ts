@@ -18,11 +18,11 @@ const READER_STATUSES: Readonly<Record<number, string>> = {
   200: `readPolicy listPolicies readSubject listOverrides readPlan listPlans readSubjectLimits findSubjects listRefusals
     readLimitActivity listUsage listGrants listNotices readCounter listCounters sumCounters queryCounters listHolds
     listEvents readHistory rankKeys watchCounters readCluster listMembers watchCluster listSmallValues readPermissions
-    readData readItemCount queryLabels listChanges readWriteOff readMetrics runSubjectCalls`,
+    readData readItemCount queryLabels listChanges readWriteOff readMetrics runSubjectCalls listBudgets listPolicyBudgets`,
   403: `incrementCounter setCounter expireCounter confirmHold releaseHold resizeHold deleteCounter allocateNumbers
     writeBatch runCalls openSession checkLimit putPolicy patchPolicy deletePolicy applyPolicyExpiry putOverride
     patchOverride listBlocked resetSubject deleteOverride putPlan deletePlan assignPlan eraseSubject recordUsage putGrant voidGrant
-    rebillPolicy rebillSubject
+    rebillPolicy rebillSubject putBudget deleteBudget
     listWebhooks addWebhook rotateWebhookSecret updateWebhook retryWebhook removeWebhook addMember promoteMember
     removeMember replaceMember moveMember transferLeadership resetClock resume enableDatabases copySmallValues
     takeBackup readBackupLog reportBackupLog expectBackup reportOneOffBackup endBackupSchedule recordBackup backupStatus

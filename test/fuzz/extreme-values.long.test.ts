@@ -52,14 +52,15 @@ it("extreme limit checks, policies and overrides never create a log entry that c
     "PUT /v1/plans/:plan",
     "PATCH /v1/subjects/:subject",
     "PUT /v1/policies/:policy/subjects/:subject/grants/:grant",
+    "PUT /v1/policies/:policy/subjects/:subject/budgets/:budget",
     ...["PUT", "PATCH"].flatMap((method) =>
       ["", "/subjects/:subject"].map((rest) => `${method} /v1/policies/:policy${rest}`),
     ),
   ];
   const fields = ["policy", "key", "cost", "window", "algorithm", "per", "event", "hold", "lateEvents"];
-  expect([...ways, ...fields, "adopt", "newPeriod", "ifClosed"].filter((way) => !logged.has(way))).toEqual(
-    [],
-  );
+  expect(
+    [...ways, ...fields, "labels", "adopt", "newPeriod", "ifClosed"].filter((way) => !logged.has(way)),
+  ).toEqual([]);
 });
 
 it.each([

@@ -123,3 +123,23 @@ it.for(["INCR @", "INCRBY @ 5", "SET @ 1", "DEL @", "INCR @~1"])(
     expect(await api.counters()).toEqual(counters);
   },
 );
+
+it("counts an increment of a period in the budget total alone, and cannot free a budget", async () => {
+  const { api, send } = await start();
+  const budgets = "tokens/subjects/acme/budgets";
+  const check = { policy: "tokens", subject: "acme", labels: { key: "k1" } };
+  await api.patch("tokens", { labels: ["key"] });
+  await api.put(`${budgets}/total`, { max: 520 });
+  await api.put(`${budgets}/key=k1`, { max: 15 });
+  await api.limit({ ...check, cost: 10 });
+  expect(await send("INCRBY @ 30")).toBe(":540\r\n");
+  for (const command of ["DECRBY @ 30", "INCRBY @ -30", "SET @ 0", "DEL @"])
+    expect(await send(command)).toMatch(/^-POLICY_CONFLICT /);
+  expect((await api.get(`/v1/policies/${budgets}`))["budgets"]).toMatchObject([{ used: 10 }, { used: 540 }]);
+  expect(await api.limit(check)).toMatchObject({ allowed: false, budget: { name: "total" } });
+  const [row] = await api.usage("&groupBy=labels.key");
+  expect(row?.["parts"]).toEqual([
+    { label: "k1", used: 10 },
+    { label: null, used: 530 },
+  ]);
+});

@@ -37,6 +37,8 @@ interface LimitFields {
   readonly remaining: bigint;
   /** When the counter expires, in Unix ms. */
   readonly expiry?: { readonly at: number };
+  /** Set if this budget, and not `min` or `max`, has refused a resize. */
+  readonly budget?: ResponseBody<"CallBudget"> | undefined;
 }
 
 /**
@@ -107,6 +109,7 @@ export function problemText(
     value: details.limit?.value,
     held: details.limit?.held || undefined,
     remaining: details.limit?.remaining,
+    budget: details.limit?.budget,
   };
   return details.limit === undefined ? JSON.stringify(body) : exactJson(body);
 }

@@ -6,7 +6,8 @@
 import { findLimitKind, findRefusalCause, type RefusalCause } from "../../base/index.ts";
 import type { LoggedRefusal, NodeService, RefusalQuery, ThreadRefusals } from "../../node/service/index.ts";
 import {
-  availableAmount,
+  availableInBudget,
+  availableInQuota,
   type SubjectRules,
   subjectMatcher,
   type Verdict,
@@ -55,20 +56,21 @@ export class RefusalLog {
 
   add(policy: string, subject: string, amount: bigint, verdict: Verdict): void {
     const at = Date.now();
-    const available = availableAmount(verdict);
+    const budget = verdict.budget?.isExceeded ? verdict.budget : undefined;
+    const available = budget === undefined ? availableInQuota(verdict) : availableInBudget(budget);
     const cost = `${amount}`;
-    const limit = `${verdict.capacity}`;
+    const limit = `${budget?.max ?? verdict.capacity}`;
     const remaining = `${available > 0n ? available : 0}`;
     const log = this.#policies.get(policy)?.get(subject) ?? this.#create(subject);
     const last = log.refusals.at(-1);
     const isEqual = last?.cost === cost && last.limit === limit && last.remaining === remaining;
-    const cause = findCause(amount, available, verdict);
-    if (isEqual && log.cause === cause && at - last.firstAt < MERGE_MS) {
+    const cause = budget === undefined ? findCause(amount, available, verdict) : "budget";
+    if (isEqual && log.cause === cause && last.budget === budget?.name && at - last.firstAt < MERGE_MS) {
       last.at = at;
       last.calls++;
       return;
     }
-    const refusal = { firstAt: at, at, calls: 1, cost, limit, remaining, cause };
+    const refusal = { firstAt: at, at, calls: 1, cost, limit, remaining, cause, budget: budget?.name };
     log.cause = cause;
     if (cause === "balance" && this.#unresolved.length < LOGGED_SUBJECTS_MAX)
       this.#unresolved.push({ policy, subject: log.subject, refusal });

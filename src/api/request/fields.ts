@@ -71,7 +71,7 @@ export function identifier(problemOf?: (text: string) => string | undefined): z.
     .meta({ oneOf: [{ type: "string" }, { type: "integer" }] });
 }
 
-function integerText(value: unknown): string | undefined {
+export function integerText(value: unknown): string | undefined {
   return value instanceof NumberToken && WHOLE.test(value.source)
     ? value.source
     : exactInteger(value)?.toString();

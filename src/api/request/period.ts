@@ -37,7 +37,7 @@ export interface PeriodOptions {
 /** Later timestamps are refused, so that the year in a period's name has four digits in every time zone. */
 const TIME_MAX = Date.UTC(9999, 0) - 1;
 
-function parseTime(text: string): number | undefined {
+export function parseTime(text: string): number | undefined {
   const time = parseTimestamp(text);
   return time <= TIME_MAX ? time : undefined;
 }

@@ -5,23 +5,33 @@ import { createHash } from "node:crypto";
 import { withoutPort } from "../../base/index.ts";
 import type { Call } from "../http/call.ts";
 
+export const HEADER_NAME: RegExp = /^[A-Za-z0-9][\w-]{0,99}$/;
 /** All requests without a usable header share this subject, so that omitting the header does not avoid the limit. */
 const NO_SUBJECT = "-";
 /** Matches the names of headers whose values must not appear in keys, backups or the dashboard. */
 const CREDENTIAL = /authorization|auth$|cookie|credential|jwt|key|password|secret|session|token/;
 const AUTHORIZATION_SCHEME = /^\S+\s+/;
 
+/** Returns the subject, not escaped. See {@link parseHeaderValue}. */
+export function parseSubjectHeader(call: Call, name: string, isSecret: boolean): string {
+  return parseHeaderValue(call, name, isSecret) ?? NO_SUBJECT;
+}
+
 /**
- * Returns the subject, not escaped.
+ * Returns undefined if the header is missing, empty or repeated.
  * @param name - must be in lower case.
  * @param isSecret - hashes the value even if the header's name does not suggest a credential.
  */
-export function parseSubjectHeader(call: Call, name: string, isSecret: boolean): string {
+export function parseHeaderValue(call: Call, name: string, isSecret: boolean): string | undefined {
   // Node decodes the bytes of a header as Latin-1.
   const bytes = Buffer.from(identifyingPart(call, name), "latin1");
-  if (bytes.length === 0) return NO_SUBJECT;
-  if (isSecret || CREDENTIAL.test(name)) return createHash("sha256").update(bytes).digest("hex");
+  if (bytes.length === 0) return undefined;
+  if (isSecret || CREDENTIAL.test(name)) return hashHeader(bytes);
   return bytes.toString(isUtf8(bytes) ? "utf8" : "latin1");
+}
+
+export function hashHeader(value: Buffer | string): string {
+  return createHash("sha256").update(value).digest("hex");
 }
 
 /** Drops the parts of a header that an end user could vary to get a fresh quota for the same identity. */

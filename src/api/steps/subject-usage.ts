@@ -9,8 +9,9 @@ import { ProblemError } from "../http/problem.ts";
 import { describeSettings, type SubjectPath } from "../request/rules.ts";
 import type { RouteServices } from "../route.ts";
 import { toProblemError } from "./access.ts";
+import { describeBudget } from "./budget-bodies.ts";
 import { type Checked, runCheck, toChecked } from "./check-limits.ts";
-import { remainingAmount } from "./limit.ts";
+import { remainingAmount, remainingInQuota } from "./limit.ts";
 import { explainRefusal } from "./refusal-text.ts";
 import { formatTimestamp } from "./response-bodies.ts";
 import { mayInspect } from "./rules.ts";
@@ -47,24 +48,28 @@ export async function dryRun(
 export function describeUsage(
   subject: string,
   { verdicts, time }: Checked,
-  { override, planned }: SubjectRules,
+  { policy, override, planned }: SubjectRules,
 ): ResponseBody<"SubjectUsage"> {
   const verdict = defined(verdicts[0], "limit: each limit has a verdict");
-  const { capacity, used, held = 0n, resetAt, windowMs = null, blockedUntil } = verdict;
+  const { capacity, used, held = 0n, resetAt, windowMs = null, blockedUntil, budget } = verdict;
   const { zone, anchor } = override?.assigned ?? {};
+  // An overdrawn budget makes the verdict enforced, whatever the quota's rules are.
+  const isQuotaEnforced = override?.settings?.enforce ?? planned?.enforce ?? policy?.settings.enforce ?? true;
   return {
     subject,
     limit: capacity,
     used: used - held,
     held: held || undefined,
     remaining: remainingAmount(verdict),
+    quotaRemaining: remainingInQuota(verdict),
     blockedUntil: blockedUntil === undefined ? undefined : formatTimestamp(blockedUntil),
     resetAt: resetAt === undefined ? null : formatTimestamp(resetAt),
     resetAfterMs: resetAt === undefined ? null : Math.max(0, resetAt - time),
     windowMs,
     key: verdict.counter,
     measure: verdict.measure,
-    enforce: verdict.isEnforced,
+    budget: budget && describeBudget(budget),
+    enforce: budget?.isExceeded ? isQuotaEnforced : verdict.isEnforced,
     override: override?.settings && describeSettings(override.settings),
     fromPlan: (planned ?? zone ?? anchor) ? describeSettings({ ...planned, zone, anchor }) : undefined,
   };

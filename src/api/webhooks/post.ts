@@ -6,9 +6,9 @@ import https from "node:https";
 import tls from "node:tls";
 import { WEBHOOK_SECRET_PREFIX } from "../../base/index.ts";
 import type { ResponseBody } from "../../node/schemas/index.ts";
-import type { Message, PostFailure, Webhook } from "../../node/service/index.ts";
+import { formatGroupName, type Message, type PostFailure, type Webhook } from "../../node/service/index.ts";
 import { exactJson, formatTimestamp } from "../steps/response-bodies.ts";
-import { describeNotice, describeRow, hashId, periodMessageId } from "../steps/usage-bodies.ts";
+import { describeClosedRow, describeNotice, hashId, periodMessageId } from "../steps/usage-bodies.ts";
 
 const TIMEOUT_MS = 15_000;
 /** Reading a short response lets the connection be reused. A longer one closes it. */
@@ -32,11 +32,12 @@ function describeMessage(message: Message): ResponseBody<"NoticeMessage" | "Peri
   if (message.kind === "notice")
     return { type: "notice", timestamp, data: describeNotice({ ...message.notice, serial: message.serial }) };
   if (message.kind === "period") {
+    const { row, reset, groupName } = message;
     const policy = message.key.slice(0, message.key.indexOf(":"));
     return {
       type: "period.closed",
       timestamp,
-      data: { policy, ...describeRow(message.row, message.reset, "label") },
+      data: { policy, groupBy: formatGroupName(groupName), ...describeClosedRow(row, reset, groupName) },
     };
   }
   const { policy, key } = message;

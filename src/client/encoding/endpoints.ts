@@ -191,9 +191,9 @@ export const listChanges: Endpoint<wire.ChangeRecords, "subject" | "policy" | "l
 
 export const listWebhooks: Endpoint<wire.Webhooks> = /* @__PURE__ */ read("GET /v1/webhooks", wire.Webhooks);
 
-export const addWebhook: Endpoint<wire.WebhookSecret, "name" | "from" | "concurrency"> =
+export const addWebhook: Endpoint<wire.WebhookSecret, "name" | "groupBy" | "from" | "concurrency"> =
   /* @__PURE__ */ change("POST /v1/webhooks", wire.WebhookSecret, {
-    body: { name: STRING, from: EXPIRY_TIME, concurrency: NUMBER },
+    body: { name: STRING, groupBy: STRING, from: EXPIRY_TIME, concurrency: NUMBER },
   });
 
 export const rotateWebhookSecret: Endpoint<wire.WebhookSecret> = /* @__PURE__ */ change(
@@ -201,11 +201,10 @@ export const rotateWebhookSecret: Endpoint<wire.WebhookSecret> = /* @__PURE__ */
   wire.WebhookSecret,
 );
 
-export const updateWebhook: Endpoint<wire.Webhook, "url" | "concurrency"> = /* @__PURE__ */ change(
-  "PATCH /v1/webhooks/:name",
-  wire.Webhook,
-  { body: { url: STRING, concurrency: NUMBER } },
-);
+export const updateWebhook: Endpoint<wire.Webhook, "url" | "concurrency" | "groupBy"> =
+  /* @__PURE__ */ change("PATCH /v1/webhooks/:name", wire.Webhook, {
+    body: { url: STRING, concurrency: NUMBER, groupBy: STRING },
+  });
 
 export const retryWebhook: Endpoint<wire.Webhook> = /* @__PURE__ */ change(
   "POST /v1/webhooks/:name/retry",

@@ -46,6 +46,7 @@ const values = z.object({
     .describe("Only in `after`: true if any part of a webhook's URL has changed")
     .optional(),
   concurrency: whole.describe("The most closed periods that a webhook posts at once").optional(),
+  groupBy: z.string().describe("How a webhook divides periods. Absent for `label`").optional(),
   retries: whole.describe("How often a webhook was told to send its parked messages").optional(),
   previousSecretUntil: z.iso.datetime().describe("When a webhook's replaced secret stops signing").optional(),
 });
@@ -64,7 +65,7 @@ const change = z.object({
     .describe("Absent from a finished erasure, and from changes of no single subject")
     .optional(),
   shortened: periodOwner.shortened,
-  name: z.string().describe("The name of the plan, token, webhook or rebilled period").optional(),
+  name: z.string().describe("The name of the plan, budget, token, webhook or rebilled period").optional(),
   before: values.nullable(),
   after: values.nullable(),
   asOf: z.iso.datetime().describe("The time from which a dated assignment applies").optional(),

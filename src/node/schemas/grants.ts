@@ -17,17 +17,22 @@ export const grant = z.object({
 const notice = z.object({
   cursor: z.string().describe("Continues after this notice. It also identifies the notice"),
   kind: z
-    .enum(["threshold", "exhausted", "low", "refused"])
+    .enum(["threshold", "exhausted", "low", "refused", "budget"])
     .describe(
-      "`threshold`: usage has reached `percent` of `limit`. `exhausted`: the last grant is used up. `low`: less than the policy's `notifyBelow` is left. `refused`: the quota has begun to refuse the subject's calls. Ignore kinds that you do not know",
+      "`threshold`: usage has reached `percent` of `limit`. `exhausted`: the last grant is used up. `low`: less than the policy's `notifyBelow` is left. `refused`: the quota has begun to refuse the subject's calls. `budget`: a budget has reached `percent`, or has begun to refuse calls. Ignore kinds that you do not know",
     ),
   policy: z.string(),
   ...periodOwner,
-  percent: whole.describe("Only for `threshold`: the item of the policy's `notifyAt`").optional(),
-  cost: int64.describe("Only for `refused`: what the refused call would have added to the usage").optional(),
+  budget: z.string().describe("Only for `budget`: its name. The amounts then describe the budget").optional(),
+  percent: whole.describe("For `threshold`, and for a budget's threshold: the item of `notifyAt`").optional(),
+  cost: int64
+    .describe(
+      "For `refused`, and for a budget's refusal: what the refused call would have added to the usage",
+    )
+    .optional(),
   remaining: int64
     .describe(
-      "Only for `low` and `refused`: the rest of the limit and the grants, ignoring holds. For `refused`, it includes the rest of `maxOverage`",
+      "For `low` and `refused`: the rest of the limit and the grants, ignoring holds. For `refused`, it includes the rest of `maxOverage`. For a budget's refusal: the rest of the budget",
     )
     .optional(),
   used: bigInteger.describe("The period's recorded usage right after the write or the refusal"),

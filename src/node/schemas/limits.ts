@@ -2,6 +2,7 @@
 
 import { z } from "zod";
 import { type FieldName, type FieldScope, type FieldValue, mapFields } from "../../base/index.ts";
+import { budgetOfCall } from "./budgets.ts";
 import { int64, whole } from "./fields.ts";
 import { eventFields, measure, warnings } from "./usage.ts";
 
@@ -11,7 +12,12 @@ const usage = z.object({
     "How much is used, rounded up and without holds. It includes the `carried` of the period's usage row, and exceeds `limit` if the limit was lowered or is not enforced",
   ),
   held: int64.describe("How much is reserved. Absent if nothing is held").optional(),
-  remaining: int64.describe("How much is left; never negative. After a credit, it can exceed `limit`"),
+  remaining: int64.describe(
+    "How much is left of the limit, or of `budget` if that is less; never negative. After a credit, it can exceed `limit`",
+  ),
+  quotaRemaining: int64
+    .describe("Only if `budget` has lowered `remaining`: how much the quota alone has left")
+    .optional(),
   blockedUntil: z.iso
     .datetime()
     .describe("When the block of `blockFor` ends. Absent if the subject is not blocked")
@@ -26,6 +32,7 @@ const usage = z.object({
     .describe("The length of the window or period, or the time that a full bucket takes to drain"),
   key: z.string().describe("The key of the counter. Only periods and fixed limits have one").optional(),
   measure,
+  budget: budgetOfCall,
 });
 
 const verdict = z.object({
@@ -43,7 +50,7 @@ const verdict = z.object({
   retryAfterMs: whole
     .nullable()
     .describe(
-      "0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or null if it never fits",
+      "0 if the call is allowed. Otherwise the time after which the cost fits if nothing more is counted, or null if it never fits. If holds fill a budget, it is a minimum",
     ),
   ...eventFields,
   slot: z
@@ -64,8 +71,8 @@ export const changed = z
 export function fields<Scope extends FieldScope>(scope: Scope) {
   return mapFields(scope, (_, { kind, choices }): z.ZodType => {
     if (choices !== undefined) return z.enum(choices).optional();
-    if (kind === "names") return z.array(z.string()).optional();
     if (kind === "percentages") return z.array(whole).optional();
+    if (kind === "names") return z.array(z.string()).optional();
     return (kind === "amount" ? int64 : kind === "boolean" ? z.boolean() : z.string()).optional();
   }) as { [Name in FieldName<Scope>]: z.ZodOptional<z.ZodType<FieldValue<Name>>> };
 }
@@ -108,6 +115,9 @@ const refusedSubject = z.object({
     .describe("True if `subject` is only the beginning of a long subject; otherwise absent")
     .optional(),
   ...overLimit,
+  refusedByBudget: whole
+    .describe("The part of `refused` that budgets have refused. Absent if it is 0")
+    .optional(),
 });
 
 const blockedSubject = z.object({
@@ -129,7 +139,7 @@ export const LIMIT_SCHEMAS = {
     limits: z
       .array(verdict)
       .describe(
-        "Only with `limits`: the result of each. Here, `allowed` says whether that limit had room. Read `by`, `at` and `state` from `limits[i]`, because the top-level fields can be another limit's",
+        "Only with `limits`: the result of each. Here, `allowed` says whether that limit had room. Read `by`, `at`, `state` and `budget` from `limits[i]`, because the top-level fields can be another limit's",
       )
       .optional(),
   }),

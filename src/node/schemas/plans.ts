@@ -53,17 +53,18 @@ const refusedCall = z.object({
     .describe("The time of the last of these calls, by the clock of the node that answered"),
   calls: whole.describe("The number of equal refusals in a row, within a minute"),
   cost: int64.describe("The cost of each call"),
-  limit: int64.describe("The limit at that time"),
+  limit: int64.describe("The limit at that time, or the `max` of `budget`"),
   remaining: int64.describe("How much was left at that time, including grants"),
   cause: z
     .string()
     .describe(
-      "The limit that had too little left: `rate`, `allowance`, `concurrency`, `credit` or `overage` (`maxOverage`). Otherwise `holds` " +
+      "The limit that had too little left: `rate`, `allowance`, `concurrency`, `credit`, `overage` (`maxOverage`) or `budget`. Otherwise `holds` " +
         "(the cost would fit without them), `blocked` (`blockFor`), `tooLarge` (the cost exceeds the whole limit) or `disabled` " +
         "(a `max` of 0 that credit cannot extend). `balance` replaces `credit`, `overage` or `disabled` if the node could not " +
         "read the subject's rules. Later releases may add causes",
     )
     .optional(),
+  budget: z.string().describe("Only for the cause `budget`: its name").optional(),
 });
 
 export const PLAN_SCHEMAS = {

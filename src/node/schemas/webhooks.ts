@@ -16,6 +16,7 @@ const registration = {
 const webhook = z.object({
   ...registration,
   concurrency: whole.describe("The most closed periods that are posted at once"),
+  groupBy: z.string().describe("How the webhook divides closed periods: `label` or `labels.NAME`").optional(),
   state: z
     .enum(["active", "behind", "paused"])
     .describe("`behind`: a message is being retried. `paused`: too many messages are parked"),
@@ -36,7 +37,16 @@ const undelivered = z.object({
     .describe("A new webhook with this `from` gets these messages and all later ones, and may repeat others"),
 });
 
-const closedPeriod = USAGE_SCHEMAS.UsageRow.extend({ policy: z.string() });
+const closedPeriod = USAGE_SCHEMAS.UsageRow.extend({
+  policy: z.string(),
+  groupBy: z
+    .string()
+    .describe(
+      "`labels.NAME` if `parts` has the values of a named label. Absent for `label`. The parts of a message always add up to `used`. " +
+        "The parts after `nextParts` divide its part null",
+    )
+    .optional(),
+});
 
 const gap = z.object({
   lost: z.enum(["notices", "periods"]),

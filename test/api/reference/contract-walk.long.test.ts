@@ -259,7 +259,7 @@ const CAUSES: Partial<Record<ErrorCode, Cause>> = {
   },
   // Only a write can be given an outcome here.
   POLICY_CHANGED: (bench, sent, operation) =>
-    /^(?:readSubject|listBlocked)/.test(operation.id)
+    /^(?:readSubject|listBlocked|listBudgets)/.test(operation.id)
       ? undefined
       : decides("POLICY_CHANGED")(bench, sent, operation),
   PLAN_NOT_FOUND: (_bench, sent, { id }) =>

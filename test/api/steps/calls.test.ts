@@ -136,9 +136,11 @@ it("the fast parser for /v1/calls bodies returns the same calls as JSON.parse fo
       { path: INCREMENT, headers: {}, body: { by: -12 } },
       { path: "/v1/limit", headers: { "raftally-session": "id=1" }, body: { policy: "a", subject: "}},{" } },
       { path: INCREMENT, headers: { "idempotency-key": '"k-1"' }, body: {} },
+      { path: "/v1/limit", headers: {}, body: { limits: [{ cost: 5 }], labels: { a: "}]", b: null } } },
+      { path: "/v1/usage", headers: {}, body: { events: [{ by: 5, labels: { a: "x" } }] } },
     ],
   });
-  expect(splitUsualCalls(text)).toHaveLength(3);
+  expect(splitUsualCalls(text)).toHaveLength(5);
   const edit = fc.tuple(fc.nat(text.length), fc.nat(3), fc.constantFrom("", ...'"\\{}[],:0a \n', "]}"));
   const property = fc.property(fc.array(edit, { maxLength: 2 }), (edits) => {
     const edited = edits.reduce(
@@ -152,6 +154,11 @@ it("the fast parser for /v1/calls bodies returns the same calls as JSON.parse fo
       );
   });
   await fc.assert(property, { seed: 1, numRuns: 5_000 });
+});
+
+it("the fast parser for /v1/calls bodies leaves a call with several limits to the general one", () => {
+  const calls = [{ path: "/v1/limit", headers: {}, body: { limits: [{ cost: 5 }, { cost: 5 }] } }];
+  expect(splitUsualCalls(JSON.stringify({ calls }))).toBeUndefined();
 });
 
 it("a usage event gets the same result whether its field order selects the fast body parser or the general one", async () => {

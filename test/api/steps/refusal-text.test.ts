@@ -56,6 +56,9 @@ it.each<[string, string, object?]>([
   ["GET", "policies/tokns/subjects"],
   ["GET", "policies/tokns/subjects/acme"],
   ["PUT", "policies/tokns/subjects/acme/grants/g", { amount: 1 }],
+  ["PUT", "policies/tokns/subjects/acme/budgets/total", { max: 1 }],
+  ["GET", "policies/tokns/subjects/acme/budgets"],
+  ["GET", "policies/tokns/budgets"],
   ["PUT", "plans/pro", { limits: { tokns: { max: 1 } } }],
 ])("the error for an unknown policy includes its name, in %s /v1/%s", async (...[method, path, body]) => {
   await expectRefusal(await api.send(method, `/v1/${path}`, body), "POLICY_NOT_FOUND", /tokns/);

@@ -106,6 +106,7 @@ const LIMITER_FIELDS = [
   ["policy", "subject", "event", "at", "ifClosed", "max", "per", "adopt"],
   ["max", "per", "anchor", "newPeriod"],
   ["policy", "subject", "event", "label", "max", "per", "notifyAt", "plan", "next"],
+  ["policy", "subject", "cost", "by", "event", "hold", "labels", "max", "per"],
 ];
 
 /** A limit check, or a request for a policy or a subject. */
@@ -200,6 +201,8 @@ function text(prng: Prng, field: string): string {
   if (/^(anchor|at|from)$/.test(field)) return prng.pick(PERIOD_TIMES);
   if (field === "policy" || field === "plan")
     return prng.pick(["p", "p", "p", "p".repeat(64), "p".repeat(65)]);
+  if (field === "labels") return "p";
+  if (field === "budget") return prng.chance(0.5) ? "total" : `p=${key(prng)}`;
   if (field === "zone") return prng.pick(ZONES);
   return prng.chance(0.15) ? String(integer(prng)) : key(prng);
 }

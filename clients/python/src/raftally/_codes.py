@@ -95,6 +95,8 @@ KEYED_ROUTES = [
     "PATCH /v1/policies/[^/]+/subjects/[^/]+",
     "DELETE /v1/policies/[^/]+/subjects/[^/]+",
     "POST /v1/policies/[^/]+/subjects/[^/]+/reset",
+    "PUT /v1/policies/[^/]+/subjects/[^/]+/budgets/[^/]+",
+    "DELETE /v1/policies/[^/]+/subjects/[^/]+/budgets/[^/]+",
     "PUT /v1/plans/[^/]+",
     "DELETE /v1/plans/[^/]+",
     "PATCH /v1/subjects/[^/]+",

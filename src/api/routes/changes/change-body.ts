@@ -33,7 +33,7 @@ const DESCRIBE: { readonly [Kind in ChangeKind]: (value: ChangedValue<Kind>, tim
   databases: describeSetting,
   resume: describeSetting,
   rebill: (amounts) => amounts,
-  budget: ({ max }) => ({ max }),
+  budget: describeSettings,
 };
 
 function describeSetting(text: string): Values {

@@ -3,7 +3,7 @@
 import { z } from "zod";
 import { LIMITS_MAX, PAGE_MAX } from "../../../base/index.ts";
 import { describeSubject } from "../../../node/service/index.ts";
-import { availableAmount, blockPosition, type Policy, type Verdict } from "../../../state-machine/index.ts";
+import { availableInQuota, blockPosition, type Policy, type Verdict } from "../../../state-machine/index.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { pageCursor } from "../../request/cursor.ts";
 import { query, wholeNumber } from "../../request/query.ts";
@@ -54,7 +54,7 @@ async function findCandidates(
 /** Credit, overage and `enforce` can let a subject pass. A limit of 0 also starts a block, which is not its reason. */
 function isBlocked(reason: Reason, verdict: Verdict): boolean {
   if (reason === "blockFor") return verdict.blockedUntil !== undefined && verdict.capacity > 0n;
-  return verdict.isEnforced && verdict.capacity === 0n && availableAmount(verdict) <= 0n;
+  return verdict.isEnforced && verdict.capacity === 0n && availableInQuota(verdict) <= 0n;
 }
 
 async function listBlockedAmong(

@@ -1,19 +1,18 @@
 /** The limit check for nginx's `auth_request`, Caddy's `forward_auth` and Traefik's `forwardAuth`. */
 
 import { z } from "zod";
-import { rateLimitHeaders } from "../../../base/index.ts";
+import { LABEL_VALUE_BYTES_MAX, rateLimitHeaders } from "../../../base/index.ts";
 import { escapeSubject } from "../../../node/service/index.ts";
 import { isRefusal } from "../../../state-machine/index.ts";
 import { problemResponse } from "../../http/problem.ts";
+import { labelHeaders, parseLabelHeaders } from "../../request/label-headers.ts";
 import { choice, query, wholeNumber } from "../../request/query.ts";
 import { POLICY } from "../../request/rules.ts";
-import { parseSubjectHeader } from "../../request/subject-header.ts";
+import { HEADER_NAME, parseSubjectHeader } from "../../request/subject-header.ts";
 import { type Parameter, route } from "../../route.ts";
 import type { Checked } from "../../steps/check-limits.ts";
 import { decidingVerdict, isConcurrent, performLimit, remainingAmount } from "../../steps/limit.ts";
 import { READ_ERRORS } from "../../steps/read.ts";
-
-const HEADER_NAME = /^[A-Za-z0-9][\w-]{0,99}$/;
 
 const TOKEN: Parameter = {
   name: "Raftally-Token",
@@ -40,7 +39,7 @@ export const gateRequest = route({
     "and `RateLimit-Policy`. The route accepts every method, ignores the body, and never redirects. Headers " +
     "such as `Authorization`, `Origin` and `Idempotency-Key` belong to the gateway's client, and have no effect.\n\n" +
     "Every error has a status of 500 or above, so that a gateway cannot mistake it for a refusal. A wrong token, " +
-    "URL or policy name is `GATEWAY_MISCONFIGURED`, and so is a concurrency limit or a policy with a `measure`. The node's `--rate-limit` and the token's rate limit " +
+    "URL or policy name is `GATEWAY_MISCONFIGURED`, and so is a concurrency limit, a policy with a `measure`, or a missing label that the policy lists. The node's `--rate-limit` and the token's rate limit " +
     "cause `OVERLOADED`.",
   help: "?header=X-Real-IP: 200 or 429, for nginx, Caddy and Traefik",
   param: POLICY,
@@ -55,6 +54,13 @@ export const gateRequest = route({
           "`-`. The subject of a credential, such as `Authorization`, `Cookie` or `X-Api-Key`, is its SHA-256 hash.",
       }),
     hash: choice(["true"]).optional().meta({ description: "Hash the subject, whatever the header's name." }),
+    labels: labelHeaders.optional().meta({
+      description:
+        "The request header that holds each named label, as in `project:X-Project,key:X-Api-Key`. A label has the same value as " +
+        `a subject from that header, and the SHA-256 hash if that has over ${LABEL_VALUE_BYTES_MAX} bytes. If the header is missing, ` +
+        "empty or repeated, the check lacks the label, and fails if the policy lists its name. The gateway must set each header, " +
+        "or pass on a credential that your application verifies.",
+    }),
     cost: wholeNumber(1, Number.MAX_SAFE_INTEGER)
       .default(1)
       .meta({ description: "How much the request uses." }),
@@ -86,9 +92,11 @@ export const gateRequest = route({
     options: "-i -H 'Raftally-Token: none' -H 'X-Real-IP: 203.0.113.7'",
     target: "/v1/policies/api/gate?header=X-Real-IP",
   },
-  async handle({ call, param: policy, query: { header, hash, cost, refusal } }, node) {
-    const subject = escapeSubject(parseSubjectHeader(call, header.toLowerCase(), hash !== undefined));
-    const limit = { policy, subject, cost: BigInt(cost) };
+  async handle({ call, param: policy, query: { header, hash, labels: headers, cost, refusal } }, node) {
+    const name = header.toLowerCase();
+    const subject = escapeSubject(parseSubjectHeader(call, name, hash !== undefined));
+    const labels = headers && parseLabelHeaders(call, headers, hash && name);
+    const limit = { policy, subject, cost: BigInt(cost), labels };
     let slotId: string | undefined;
     const response = await performLimit(
       call,

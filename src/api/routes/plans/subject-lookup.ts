@@ -176,9 +176,9 @@ export const listRefusals = route({
     const since = Math.max(all[REFUSALS_MAX]?.at ?? 0, ...[...threads, ...own].map((part) => part.since));
     const refusals = all
       .slice(0, REFUSALS_MAX)
-      .map(({ policy, at, calls, cost, limit, remaining, cause }) => {
+      .map(({ policy, at, calls, cost, limit, remaining, cause, budget }) => {
         const amounts = { cost: BigInt(cost), limit: BigInt(limit), remaining: BigInt(remaining) };
-        return { policy, at: formatTimestamp(at), calls, ...amounts, cause };
+        return { policy, at: formatTimestamp(at), calls, ...amounts, cause, budget };
       });
     const body = { refusals, since: formatTimestamp(since || Date.now()), missing };
     return uncached(call, exactJson(body satisfies ResponseBody<"SubjectRefusals">));

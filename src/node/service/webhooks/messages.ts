@@ -17,6 +17,8 @@ export type Message =
       readonly row: UsageRow;
       /** The serial of the latest clock reset that can have reopened the period. */
       readonly reset: number | undefined;
+      /** The name of the label that divides the row, if it is not divided by `label`. */
+      readonly groupName: string | undefined;
     })
   | Extract<MessageKey, { readonly kind: "gap" }>;
 
@@ -44,12 +46,15 @@ export function* readClosed(
   policies: readonly Policy[],
   name: string,
   [from, to]: readonly [number, number],
-  part: Pick<UsageRequest, "after" | "prefix">,
+  {
+    groupName,
+    ...part
+  }: Pick<UsageRequest, "after" | "prefix"> & { readonly groupName?: string | undefined },
 ): Reads<Pick<UsagePage, "next" | "mayHaveExpired"> & { readonly messages: PeriodMessage[] }> {
   const request = {
     appliedTime: to,
     selection: { kind: "closed", from, to },
-    groupBy: "label",
+    groupBy: groupName === undefined ? "label" : { name: groupName },
     limit: PAGE_ROWS,
   } as const;
   const found: PeriodMessage[] = [];
@@ -59,7 +64,14 @@ export function* readClosed(
     if ("kind" in page) throw new Interrupted(page.detail);
     pages.push(page);
     for (const row of page.rows)
-      found.push({ kind: "period", time: row.closesAt, key: row.key, row, reset: findReset(policy, row) });
+      found.push({
+        kind: "period",
+        time: row.closesAt,
+        key: row.key,
+        row,
+        reset: findReset(policy, row),
+        groupName,
+      });
   }
   const [next] = pages.flatMap((page) => page.next ?? []).sort(compareKeys);
   const messages = found.filter(({ key }) => compareKeys(key, next ?? key) <= 0);
@@ -87,7 +99,7 @@ export function toKey(message: Message): MessageKey {
  * Returns a gap if the content has expired.
  * @throws {Interrupted}
  */
-export function* readAgain(key: MessageKey): Reads<Message> {
+export function* readAgain(key: MessageKey, groupName: string | undefined): Reads<Message> {
   const { time } = key;
   if (key.kind === "gap") return key;
   if (key.kind === "notice") {
@@ -101,6 +113,7 @@ export function* readAgain(key: MessageKey): Reads<Message> {
     const page = yield* readClosed(policies, name, [time, time + 1], {
       after,
       prefix: `${name}:${subject}:`,
+      groupName,
     });
     const message = page.messages.find((one) => one.key === key.key);
     if (message !== undefined) return message;

@@ -13,6 +13,7 @@ export interface RecordedSetting {
   /** Only in `after`. Without it, a change of the path alone would not show. */
   readonly urlChanged?: true | undefined;
   readonly concurrency?: number;
+  readonly groupBy?: string;
   readonly retries?: number;
   readonly previousSecretUntil?: number;
 }
@@ -51,12 +52,13 @@ export function recordSetting(
 
 function withoutSecrets(text: string, earlier: string = text): string {
   try {
-    const { may, ends, tenant, rateLimit, url, concurrency, retries, previous } = JSON.parse(text);
+    const { may, ends, tenant, rateLimit, url, concurrency, groupBy, retries, previous } = JSON.parse(text);
     const urlChanged = url !== JSON.parse(earlier).url || undefined;
     const webhook = {
       host: HOST.exec(url)?.[1],
       urlChanged,
       concurrency,
+      groupBy,
       retries,
       previousSecretUntil: previous?.until,
     };
