@@ -39,8 +39,8 @@ const HAS_LEDGER = 16;
 const IS_ESTIMATED = 32;
 const IS_STRAY = 64;
 
-/** Whether a subject has budgets is cached as an empty page that no row has. The subject is looked up for its periods anyway. */
-const BUDGETS_SLOT = -1;
+/** Whether a subject has budgets is cached as an empty page that no time has. The subject is looked up for its periods anyway. */
+const BUDGETS_SLOT = Number.NEGATIVE_INFINITY;
 const EMPTY_PAGE = Uint8Array.of(0x90);
 
 type Row = StoredPeriod | Page;

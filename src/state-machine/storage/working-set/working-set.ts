@@ -168,7 +168,8 @@ export class WorkingSet {
     const row = this.read(key);
     if (row === undefined) return NO_LABEL_SUM;
     if (name === TOTAL_BUDGET) return { used: row.value - (row.held ?? 0n), held: row.held ?? 0n };
-    return this.labelSums.sum(idSetName(key, this.expiryRows.generation(key)), name);
+    const { used, held } = this.labelSums.sum(idSetName(key, this.expiryRows.generation(key)), name);
+    return { used, held };
   }
 
   /** Returns undefined if the ID is free. @param set - the name of the counter's set of IDs. */
