@@ -69,7 +69,7 @@ function* removeAll(
   let hasBegun = false;
   while (parts.length > 0) {
     const wasComplete = !parts.some(hasFullList);
-    for (const { grants: _, ...part } of parts) {
+    for (const { grants: _grants, budgets: _budgets, ...part } of parts) {
       // The step without a policy records the erasure as finished.
       if (part.policy === undefined && !wasComplete) continue;
       for (let isRepeat = false; ; isRepeat = true) {

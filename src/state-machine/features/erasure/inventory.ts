@@ -24,7 +24,7 @@ export interface InventoryQuery {
 export interface Inventory {
   readonly kind: "inventory";
   /** Only the parts that have data. Plans come last, because periods derive their allowances from them. */
-  readonly parts: readonly (SubjectPart & { readonly grants: number })[];
+  readonly parts: readonly (SubjectPart & { readonly grants: number; readonly budgets?: number })[];
   /** The number of the subject's notices, including those beyond the limit. */
   readonly notices: number;
   /** Whether the subject has or has had a plan. */
@@ -60,11 +60,19 @@ export function readInventory(
     const items = { ...listItems(keys, policy, subject), notices: serials.slice(0, limit) };
     const hasRows = (set: string): boolean =>
       keys.list({ table: "periods", set }, `${subject}:`, 1).length > 0 ||
-      keys.list({ table: "periods", set }, budgetId(subject, ""), 1).length > 0 ||
       keys.has({ table: "rules", set }, `:${subject}`);
-    if (Object.values(items).every(({ length }) => length === 0) && !lineages.some(hasRows)) continue;
-    const grants = lineages.flatMap((set) => keys.list({ table: "periods", set }, grantId(subject, "")));
-    parts.push({ policy, subject, ...items, grants: Math.min(limit, grants.length) });
+    const count = (prefix: string): number =>
+      Math.min(limit, lineages.flatMap((set) => keys.list({ table: "periods", set }, prefix)).length);
+    const budgets = count(budgetId(subject, ""));
+    if (Object.values(items).every(({ length }) => length === 0) && budgets === 0 && !lineages.some(hasRows))
+      continue;
+    parts.push({
+      policy,
+      subject,
+      ...items,
+      grants: count(grantId(subject, "")),
+      ...(budgets > 0 && { budgets }),
+    });
     noticeCount += serials.length;
   }
   let hasPlans = false;
