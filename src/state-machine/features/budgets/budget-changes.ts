@@ -36,11 +36,12 @@ export function decideBudget(workingSet: WorkingSet, operation: PutBudget): Deci
   const periods = workingSet.rows(PERIODS);
   const policy = rules.policy(operation.policy);
   if (policy === undefined) return NO_POLICY;
-  if (isSubjectOutdated(policy.settings, operation)) return POLICY_CHANGED;
+  const { settings } = policy;
+  if (isSubjectOutdated(settings, operation)) return POLICY_CHANGED;
   const owner = { policy, subject };
   const before = policy.hasBudgets && periods.budgets.open(owner).get(name)?.settings;
   const hasChanged = before?.max !== after?.max || `${before?.notifyAt}` !== `${after?.notifyAt}`;
-  const detail = hasChanged && after !== undefined ? findConflict(policy.settings, operation) : undefined;
+  const detail = hasChanged && after !== undefined ? findConflict(settings, operation) : undefined;
   if (detail !== undefined) return { code: "POLICY_CONFLICT", detail };
   const store = (transaction: Transaction): void => {
     if (!hasChanged) return;
@@ -52,10 +53,11 @@ export function decideBudget(workingSet: WorkingSet, operation: PutBudget): Deci
   return { before, after, hasChanged, store };
 }
 
-function findConflict(settings: PolicySettings, { subject, name }: PutBudget): string | undefined {
+function findConflict(settings: PolicySettings, operation: PutBudget): string | undefined {
+  const { name } = operation;
   if (settings.unit === undefined) return "A budget needs a policy with per.";
   if (settings.measure !== undefined) return "A policy with a measure has no budgets.";
-  if (isWideSubject(settings, subject))
+  if (isWideSubject(settings, operation.subject))
     return "A budget applies to one IPv4 address or one IPv6 /64 network, and this network is wider.";
   if (name === TOTAL_BUDGET || settings.labels?.includes(labelName(name))) return undefined;
   return `The policy's labels do not list ${labelName(name)}. Send that label with every check, and then add its name to the policy.`;

@@ -28,9 +28,7 @@ export function findBudgetNotices(
   const before = budget.notified?.period === period.name ? budget.notified : undefined;
   const reportsRefusal = refused !== undefined && before?.hasRefused !== true && isSpent(met, refused);
   if (refused !== undefined && !reportsRefusal) return undefined;
-  const reached = (notifyAt ?? []).filter(
-    (percent) => percent > (before?.percent ?? 0) && max > 0n && 100n * used >= BigInt(percent) * max,
-  );
+  const reached = listReached(met, before?.percent ?? 0);
   if (reached.length === 0 && !reportsRefusal) return undefined;
   const notified: Notified = {
     period: period.name,
@@ -47,6 +45,20 @@ export function findBudgetNotices(
       writer.putBudget(owner, { ...budget, notified });
     },
   };
+}
+
+const NONE: readonly number[] = [];
+
+/** The thresholds above `notified` that the usage has reached. Every call asks, and nearly always the first comparison decides. */
+function listReached({ budget: { settings }, used }: MetBudget, notified: number): readonly number[] {
+  const { max, notifyAt = NONE } = settings;
+  let reached = NONE;
+  for (const percent of notifyAt) {
+    if (percent <= notified) continue;
+    if (100n * used < BigInt(percent) * max || max === 0n) break;
+    reached = [...reached, percent];
+  }
+  return reached;
 }
 
 /** As for a quota, a refusal is not reported if only holds cause it, or if the call exceeds the whole budget while smaller calls pass. */

@@ -88,6 +88,8 @@ interface ExpiryChanges {
 const ROW_BYTES = 240;
 /** Stored holds are read at least this many at a time, because those with unflushed changes are skipped. */
 const HOLDS_PAGE_MIN = 32;
+/** About 5 MB. */
+const WITHOUT_GENERATION_MAX = 65_536;
 const NO_IDS: ReadonlySet<string> = new Set();
 
 export class ExpiryRows {
@@ -97,6 +99,8 @@ export class ExpiryRows {
   readonly #holds: TimedRows<string, ExpiryRow>;
   /** False in most clusters, which saves a read from the disk for each deleted counter. */
   #mayHaveGenerations: boolean;
+  /** Keys that have no generation. In the other clusters, each event and each call with labels would otherwise read from the disk. */
+  readonly #withoutGeneration = new Set<string>();
   /** For each set of IDs, the IDs whose holds have changed since the last flush began, and those of the running flush. */
   #dirtyHolds = new Map<string, Set<string>>();
   #flushingHolds = new Map<string, Set<string>>();
@@ -209,12 +213,17 @@ export class ExpiryRows {
    * IDs than one log entry may remove.
    */
   generation(key: string): ExpiryRow | undefined {
-    return this.#mayHaveGenerations ? this.#get(key, GENERATION) : undefined;
+    if (!this.#mayHaveGenerations || this.#withoutGeneration.has(key)) return undefined;
+    const row = this.#get(key, GENERATION);
+    if (this.#withoutGeneration.size === WITHOUT_GENERATION_MAX) this.#withoutGeneration.clear();
+    if (row === undefined) this.#withoutGeneration.add(key);
+    return row;
   }
 
   /** Replaces an existing row for the same counter, hold or generation. */
   put(row: ExpiryRow): void {
     if (row.generation !== undefined) this.#mayHaveGenerations = true;
+    if (row.generation !== undefined) this.#withoutGeneration.delete(row.key);
     this.#rows.put(row);
     if (row.hold !== undefined) this.#holds.put(row);
     this.#markHold(row);

@@ -2,8 +2,8 @@
  * The amounts that a counter has recorded and holds under each named label. The rows have the name of the counter's set of IDs, and
  * are removed with those IDs. A sum of nothing has no row.
  *
- *     NAME=VALUE   used, held
- *     NAME=        used, 0      all values of the name together, so that a page of parts knows the usage without that name
+ *     NAME=VALUE   used, held, reference   0 until an event has the label's text (see event-log/label-references.ts)
+ *     NAME=        used, 0, 0              all values of the name together, from which the part `null` follows
  */
 
 import { digestAdd, digestRemove, type Hash52, hash52 } from "../../../base/index.ts";
@@ -13,29 +13,34 @@ import { wireInt64 } from "../encoding/wire.ts";
 import { type KeyedChanges, KeyedRows, type KeyedTable, keyedTable } from "../tables/keyed-rows.ts";
 import type { Digest } from "../tables/packed-rows.ts";
 import { type CachedSet, SetCache } from "../tables/set-cache.ts";
-import type { StoredRows, WorkingSetOptions } from "../tables/table.ts";
+import { decodeInteger, type StoredRows, type WorkingSetOptions } from "../tables/table.ts";
 
 /** The amounts are text, because they can exceed 64 bits. */
-type Values = [used: string, held: string];
+type Values = [used: string, held: string, reference: number];
 
 const INTEGER = /^(?:0|-?[1-9]\d*)$/;
 /** The memory of a row's values, and of a cached sum. */
 const VALUE_BYTES = 112;
-const SUM_BYTES = 144;
-/** The share of the working set's memory for the cache. The default of 128 MiB then covers 140,000 sums. */
+const SUM_BYTES = 160;
+/** The share of the working set's memory for the cache. The default of 128 MiB then covers 130,000 sums. */
 const CACHE_SHARE = 1 / 4;
 
 const ROWS: KeyedTable<Values> = keyedTable<Values>({
   name: "label_sums",
   format: 7,
   schema: `CREATE TABLE label_sums (
-    key TEXT NOT NULL, label TEXT NOT NULL, used TEXT NOT NULL, held TEXT NOT NULL, hash INTEGER NOT NULL,
-    PRIMARY KEY (key, label)
+    key TEXT NOT NULL, label TEXT NOT NULL, used TEXT NOT NULL, held TEXT NOT NULL, reference INTEGER NOT NULL,
+    hash INTEGER NOT NULL, PRIMARY KEY (key, label)
   ) STRICT, WITHOUT ROWID;`,
-  columns: ["key", "label", "used", "held"],
-  decodeValues: ([used, held]) => (isInteger(used) && isInteger(held) ? [used, held] : undefined),
+  columns: ["key", "label", "used", "held", "reference"],
+  decodeValues([used, held, number]) {
+    const reference = decodeInteger(number);
+    return isInteger(used) && isInteger(held) && reference !== undefined
+      ? [used, held, reference]
+      : undefined;
+  },
   valueBytes: () => VALUE_BYTES,
-  hash: ({ set, id, values: [used, held] }) => hashSum(set, id, BigInt(used), BigInt(held)),
+  hash: ({ set, id, values }) => decodeSum(set, id, values).hash,
 });
 
 export const LABEL_SUMS: Omit<KeyedTable<Values>, "open"> & {
@@ -46,6 +51,8 @@ interface CachedSum {
   readonly label: string;
   used: bigint;
   held: bigint;
+  reference: number;
+  isNothing: boolean;
   /** 0 for a sum of nothing. */
   hash: Hash52;
   hasRow: boolean;
@@ -102,6 +109,19 @@ export class LabelSumRows extends KeyedRows<Values> {
     return added;
   }
 
+  /** See `ShareLabel`. The result is valid until the next call of another method. */
+  shareLabels(totals: Digest, set: string): (label: string, own: number) => number | undefined {
+    const sums = this.#open(set);
+    return (label, own) => {
+      const sum = sums.get(label);
+      if (sum === undefined || sum.isNothing) return undefined;
+      if (sum.reference !== 0) return sum.reference;
+      sum.reference = own;
+      this.#rehash(totals, set, sum);
+      return undefined;
+    };
+  }
+
   /** The usage that has any value for this name. */
   usedWithName(set: string, name: string): bigint {
     return this.sum(set, nameId(name)).used;
@@ -124,11 +144,6 @@ export class LabelSumRows extends KeyedRows<Values> {
     return this.deleteLowest(set, limit, (id, values) => {
       totals.digest = digestRemove(totals.digest, ROWS.hash({ set, id, values }));
     });
-  }
-
-  override setsBefore(key: string, before: string): Generator<string> {
-    this.#storeAll();
-    return super.setsBefore(key, before);
   }
 
   override beginFlush(): KeyedChanges {
@@ -158,25 +173,31 @@ export class LabelSumRows extends KeyedRows<Values> {
 
   /** Returns 1 if the sum was nothing before, and otherwise 0. */
   #change(totals: Digest, set: string, sum: CachedSum, used: bigint, held: bigint): number {
-    const wasNothing = isNothing(sum);
-    const before = sum.hash;
+    const wasNothing = sum.isNothing;
+    // Each addition allocates a bigint, which the cache would keep alive.
     if (used !== 0n) sum.used += used;
     if (held !== 0n) sum.held += held;
-    sum.hash = isNothing(sum) ? 0 : hashSum(set, sum.label, sum.used, sum.held);
-    totals.digest = digestAdd(digestRemove(totals.digest, before), sum.hash);
-    if (!sum.isDirty) {
-      sum.isDirty = true;
-      this.#dirty.getOrInsert(set, []).push(sum);
-      this.#dirtySums++;
-    }
+    sum.isNothing = sum.used === 0n && sum.held === 0n;
+    if (sum.isNothing) sum.reference = 0;
+    this.#rehash(totals, set, sum);
     return Number(wasNothing);
+  }
+
+  #rehash(totals: Digest, set: string, sum: CachedSum): void {
+    const hash = sum.isNothing ? 0 : hashSum(set, sum);
+    totals.digest = digestAdd(digestRemove(totals.digest, sum.hash), hash);
+    sum.hash = hash;
+    if (sum.isDirty) return;
+    sum.isDirty = true;
+    this.#dirty.getOrInsert(set, []).push(sum);
+    this.#dirtySums++;
   }
 
   #storeSet(set: string): void {
     for (const sum of this.#dirty.get(set) ?? []) {
-      if (!isNothing(sum)) this.add(set, sum.label, `${sum.used}`, `${sum.held}`);
+      if (!sum.isNothing) this.add(set, sum.label, `${sum.used}`, `${sum.held}`, sum.reference);
       else if (sum.hasRow) this.delete(set, sum.label);
-      sum.hasRow = !isNothing(sum);
+      sum.hasRow = !sum.isNothing;
       sum.isDirty = false;
       this.#dirtySums--;
     }
@@ -189,7 +210,6 @@ export class LabelSumRows extends KeyedRows<Values> {
 }
 
 const nameId = (name: string): string => `${name}=`;
-const isNothing = ({ used, held }: LabelSum): boolean => used === 0n && held === 0n;
 
 function isInteger(column: unknown): column is string {
   return typeof column === "string" && INTEGER.test(column);
@@ -198,20 +218,38 @@ function isInteger(column: unknown): column is string {
 function openSum(sums: CachedSet<CachedSum>, label: string): CachedSum {
   const known = sums.get(label);
   if (known !== undefined) return known;
-  const sum = { label, used: 0n, held: 0n, hash: 0, hasRow: false, isDirty: false, ofName: undefined };
+  const sum = createSum(label);
   sums.put(label, sum);
   return sum;
 }
 
-function decodeSum(set: string, label: string, values: Values): CachedSum {
-  const used = BigInt(values[0]);
-  const held = BigInt(values[1]);
-  const hash = hashSum(set, label, used, held);
-  return { label, used, held, hash, hasRow: true, isDirty: false, ofName: undefined };
+function createSum(label: string): CachedSum {
+  return {
+    label,
+    used: 0n,
+    held: 0n,
+    reference: 0,
+    isNothing: true,
+    hash: 0,
+    hasRow: false,
+    isDirty: false,
+    ofName: undefined,
+  };
 }
 
-function hashSum(set: string, label: string, used: bigint, held: bigint): Hash52 {
-  return hash52(["label_sums", set, label, toPart(used), toPart(held)]);
+function decodeSum(set: string, label: string, [used, held, reference]: Values): CachedSum {
+  const sum = createSum(label);
+  sum.used = BigInt(used);
+  sum.held = BigInt(held);
+  sum.reference = reference;
+  sum.isNothing = false;
+  sum.hasRow = true;
+  sum.hash = hashSum(set, sum);
+  return sum;
+}
+
+function hashSum(set: string, { label, used, held, reference }: CachedSum): Hash52 {
+  return hash52(["label_sums", set, label, toPart(used), toPart(held), reference]);
 }
 
 /** `hash52` takes no negative numbers, and formatting every amount would be slow. */

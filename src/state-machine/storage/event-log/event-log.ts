@@ -3,8 +3,9 @@
  * find events by their position in a statement, and the index finds them by ID.
  */
 
-import { assert, digestAdd, digestRemove } from "../../../base/index.ts";
+import { assert, defined, digestAdd, digestRemove } from "../../../base/index.ts";
 import type { Behavior } from "../../behavior.ts";
+import type { Labels } from "../../labels.ts";
 import { NO_AMOUNTS, type OpenTotals, type Sum, type Totals } from "../../types.ts";
 import { SUMS, type SumRows } from "../counter-rows/sum-rows.ts";
 import type { MapRows } from "../tables/map-rows.ts";
@@ -12,10 +13,13 @@ import type { OpenRows, StoredRows, WorkingSetOptions } from "../tables/table.ts
 import { addAmount, CHAINS, type Chain, countLevels, searchChain, startChain } from "./chains.ts";
 import { DEAD_CHAINS, type DeadChain, type DeadChainRows, withoutEvents } from "./dead-chains.ts";
 import { IdIndex } from "./id-index.ts";
+import { type LoggedLabels, resolveLabels, type ShareLabel, toLoggedLabels } from "./label-references.ts";
 import { decodeEvent, EVENT_LOG, type LoggedEvent, type LogRows } from "./log-rows.ts";
 import { type Grouping, SUBTOTALS, type SubtotalRows, type Subtotals } from "./subtotals.ts";
 
-export type RecordedEvent = Pick<LoggedEvent, "id" | "at" | "label" | "labels" | "record">;
+export interface RecordedEvent extends Pick<LoggedEvent, "id" | "at" | "label" | "record"> {
+  readonly labels?: Labels | undefined;
+}
 
 export class EventLog {
   readonly #log: LogRows;
@@ -69,7 +73,7 @@ export class EventLog {
   find(key: string, id: string): RecordedEvent | undefined {
     const chain = this.chain(key);
     if (chain === undefined || chain.length === 0) return undefined;
-    return this.#index.find(chain, id, (serial) => {
+    const found = this.#index.find(chain, id, (serial) => {
       const row = this.#log.get(serial);
       const event = row && decodeEvent(row);
       // After a clock reset, a chain can have new events while its dropped events wait for their removal.
@@ -79,13 +83,17 @@ export class EventLog {
       if (row === undefined) this.#search(chain, (other) => other >= serial);
       return undefined;
     });
+    // Duplicates are frequent in a policy with the measure `distinct`, so an event without labels is not copied.
+    return found?.labels === undefined
+      ? (found as RecordedEvent | undefined)
+      : this.#withLabels(chain, [found])[0];
   }
 
   /** Returns the chain's events from position `high` of the statement down to `low`, or to the start of the chain. */
   read(chain: Chain, high: number, low: number): RecordedEvent[] {
     const last = high - (chain.count - chain.length);
     const serial = last < 1 ? undefined : this.#search(chain, (_, ordinal) => ordinal >= last);
-    return this.readFrom(serial, high - low + 1);
+    return this.#withLabels(chain, this.readFrom(serial, high - low + 1));
   }
 
   /** Returns at most `count` events of a chain, from the serial `newest` backwards. The last event's first link continues them. */
@@ -100,8 +108,18 @@ export class EventLog {
     return events;
   }
 
-  /** The last of several calls must be followed by {@link endAppends}. @param events - continue the counter's statement. */
-  append(totals: OpenTotals, key: string, events: readonly RecordedEvent[], behavior: Behavior): void {
+  /**
+   * The last of several calls must be followed by {@link endAppends}.
+   * @param events - continue the counter's statement.
+   * @param share - needed if any event has labels.
+   */
+  append(
+    totals: OpenTotals,
+    key: string,
+    events: readonly RecordedEvent[],
+    behavior: Behavior,
+    share?: ShareLabel,
+  ): void {
     let serial = totals.eventSerial ?? 0;
     const known = this.chain(key);
     if (known !== undefined) countChain(totals, known, -1);
@@ -109,9 +127,11 @@ export class EventLog {
     else this.#sums.put(totals, "chains", key, { count: 1, amount: 0n });
     const chain = known ?? startChain(key, serial, this.#sums.sum("events", key));
     const { first, links } = chain;
-    for (const { id, at, label, labels, record } of events) {
+    for (const { id, at, label, labels: texts, record } of events) {
       assert(record.position === ++chain.count, "events: a statement has no gaps");
       const levels = countLevels(++chain.length);
+      const labels =
+        texts && toLoggedLabels(chain, serial, texts, defined(share, "events: labels have sums"));
       const event = { chain: first, id, at, label, labels, record, links: links.slice(0, levels) };
       totals.digest = digestAdd(totals.digest, this.#log.append(event));
       for (let level = 0; level < levels; level++) links[level] = serial;
@@ -185,6 +205,16 @@ export class EventLog {
     this.#index.remove(totals, serial);
     totals.digest = digestRemove(totals.digest, EVENT_LOG.hash(row));
     return previous;
+  }
+
+  #withLabels(chain: Chain, events: readonly LoggedEvent[]): RecordedEvent[] {
+    const known = new Map<number, LoggedLabels | undefined>();
+    const read = (serial: number) =>
+      known.getOrInsertComputed(serial, () => decodeEvent(this.#log.existing(serial)).labels);
+    return events.map((event) => ({
+      ...event,
+      labels: event.labels && resolveLabels(chain, event.labels, read),
+    }));
   }
 
   #addDead(totals: OpenTotals, dead: DeadChain): void {

@@ -5,12 +5,11 @@
  */
 
 import { crc32c, type Hash52, hash52 } from "../../../base/index.ts";
-import type { Labels } from "../../labels.ts";
 import type { EventRecord } from "../../types.ts";
-import { decodeStoredLabels } from "../encoding/label-codec.ts";
 import * as wire from "../encoding/wire.ts";
 import { WireWriter } from "../encoding/wire-writer.ts";
 import { decodeInteger, type Range, type StoredRows, type Table } from "../tables/table.ts";
+import type { LoggedLabels } from "./label-references.ts";
 
 export interface LoggedEvent {
   /** `Chain.first`. */
@@ -18,7 +17,7 @@ export interface LoggedEvent {
   readonly id: string;
   readonly at: number;
   readonly label: string | undefined;
-  readonly labels?: Labels | undefined;
+  readonly labels?: LoggedLabels | undefined;
   readonly record: EventRecord;
   /** See chains.ts. */
   readonly links: readonly number[];
@@ -211,7 +210,7 @@ export function decodeEvent({ serial, bytes }: LogRow): LoggedEvent {
     id: wire.decodeString(id),
     at,
     label: wire.decodeOptional(label, wire.decodeString),
-    labels: wire.decodeOptional(labels, decodeStoredLabels),
+    labels: wire.decodeOptional(labels, decodeLabels),
     record: {
       position: wire.decodeCount(position),
       by: wire.decodeInt64(by),
@@ -224,4 +223,10 @@ export function decodeEvent({ serial, bytes }: LogRow): LoggedEvent {
     },
     links: wire.decodeArray(links).map((distance) => serial - wire.decodeCount(distance)),
   };
+}
+
+function decodeLabels(value: unknown): LoggedLabels {
+  return wire
+    .decodeArray(value)
+    .map((label) => (typeof label === "string" ? label : wire.decodeCount(label)));
 }

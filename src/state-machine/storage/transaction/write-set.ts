@@ -141,25 +141,21 @@ export class WriteSet extends OpenCounters {
   }
 
   /**
-   * Removes some of the `once` IDs that were left in the table when a counter was deleted.
+   * Removes some of the `once` IDs and sums of labels that were left when a counter was deleted.
    * @param row - the expiry row that tracks this cleanup (see `Generation` in types.ts).
    */
   removeEarlierIds(row: ExpiryRow): void {
     const { key } = row;
-    const limit = this.#removable();
-    let left = limit;
-    for (const set of this.#workingSet.idRows.setsBefore(key, idSetName(key, row))) {
-      left -= this.#removeIds(set, left);
-      if (left === 0) break;
-    }
-    // Which empty sets a table lists depends on its flushes, so each table needs its own loop.
-    const { labelSums } = this.#workingSet;
-    for (const set of left > 0 && labelSums.mayHaveRows
-      ? labelSums.setsBefore(key, idSetName(key, row))
-      : []) {
-      left -= this.#removeLabelSums(set, left);
-      if (left === 0) break;
-    }
+    const { idRows, labelSums } = this.#workingSet;
+    const current = idSetName(key, row);
+    let left = removeFromSets(idRows.setsBefore(key, current), this.#removable(), (set, limit) =>
+      this.#removeIds(set, limit),
+    );
+    // Which empty sets a table lists depends on its flushes, so each table lists its own.
+    if (left > 0 && labelSums.mayHaveRows)
+      left = removeFromSets(labelSums.setsBefore(key, current), left, (set, limit) =>
+        this.#removeLabelSums(set, limit),
+      );
     if (left === 0) {
       if (row.at !== this.#dueNow) this.#replaceExpiry(row, { ...row, at: this.#dueNow });
       return;
@@ -203,9 +199,9 @@ export class WriteSet extends OpenCounters {
         sumRows.putOverriddenUntil(this.#totals, counter.key, overriddenUntil);
       if (events !== undefined && (counter.cleared || !this.#logsEvents))
         sumRows.put(this.#totals, "events", counter.key, this.#logsEvents ? NO_AMOUNTS : events);
-      if (counter.ids !== undefined) this.#storeIds(counter, counter.ids);
       if (counter.labelChanges !== undefined)
         this.idsAdded += labelSums.addAll(this.#totals, this.#setOf(counter), counter.labelChanges);
+      if (counter.ids !== undefined) this.#storeIds(counter, counter.ids);
       if (!this.#storeRow(counter)) continue;
       changed.push(counter);
       isSorted &&= counter.revision > latest;
@@ -295,8 +291,10 @@ export class WriteSet extends OpenCounters {
       } else this.#storeId(counter, id, state);
     });
     if (recorded.length > 1) recorded.sort((a, b) => a.record.position - b.record.position);
-    if (recorded.length > 0)
-      this.#workingSet.eventLog.append(this.#totals, counter.key, recorded, this.#behavior);
+    if (recorded.length === 0) return;
+    const share =
+      counter.labelChanges && this.#workingSet.labelSums.shareLabels(this.#totals, this.#setOf(counter));
+    this.#workingSet.eventLog.append(this.#totals, counter.key, recorded, this.#behavior, share);
   }
 
   #storeId(counter: OpenCounter, name: string, state: IdState): void {
@@ -371,6 +369,20 @@ export class WriteSet extends OpenCounters {
     } else if (!isWatched) this.#workingSet.history.recordSmallDeletion(revision);
     return isWatched;
   }
+}
+
+/** Returns the rest of `limit`. @param remove - returns the number of rows that it has removed. */
+function removeFromSets(
+  sets: Iterable<string>,
+  limit: number,
+  remove: (set: string, limit: number) => number,
+): number {
+  let left = limit;
+  for (const set of sets) {
+    left -= remove(set, left);
+    if (left === 0) break;
+  }
+  return left;
 }
 
 function expiryRow(key: string, at: number | undefined): ExpiryRow | undefined {
