@@ -221,7 +221,7 @@ describe("opening state.db", () => {
 
   it("fails for a file of a newer format, and leaves the file unchanged", async () => {
     fill();
-    tamper("PRAGMA user_version = 7");
+    tamper("PRAGMA user_version = 8");
     const before = readFileSync(path);
     const options = { path, clusterId: CLUSTER, initial: INITIAL };
     await expect(StateStore.open(options)).rejects.toThrow(expect.toBeMessage("state format newer"));

@@ -551,7 +551,7 @@ describe("data written by a newer version", { timeout: 180_000 }, () => {
   it("is rejected as a newer format: state.db", async () => {
     const identity = await stopped();
     const database = new Sqlite(join(data, "state.db"));
-    database.pragma("user_version = 7");
+    database.pragma("user_version = 8");
     database.close();
     const error = await refusal(openStore({ directory: data, identity }));
     expect(error).toBeInstanceOf(NewerFormatError);

@@ -46,6 +46,8 @@ const OPERATIONS: readonly Operation[] = [
   eraseStep("s", "p"),
   { kind: "applyExpiry", policy: "p", periods: [] },
   { kind: "rebill", policy: "p", periods: [{ subject: "s", name: "2026-01" }], isForced: true },
+  { kind: "budget", policy: "p", subject: "s", name: "key=k", settings: { max: 5n, notifyAt: [80] } },
+  { kind: "limit", limits: [{ policy: "p", subject: "s", cost: 1n, labels: ["key=k", "project="] }] },
 ];
 
 export const payloads: Target = {

@@ -35,8 +35,8 @@ export class ErasingNode extends LimiterNode {
     return defined(this.table.rows(RULES).policy("p"), "test: the policy exists");
   }
 
-  override apply(operation: Operation, token?: IdempotencyToken): Outcome {
-    const outcome = checkingCredits(this.table, () => super.apply(operation, token));
+  override apply(operation: Operation, token?: IdempotencyToken, resetTo?: number): Outcome {
+    const outcome = checkingCredits(this.table, () => super.apply(operation, token, resetTo));
     checkContracts(this.table);
     assert.equal(this.table.digestOfRows(), this.table.totals().digest);
     return outcome;

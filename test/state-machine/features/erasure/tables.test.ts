@@ -17,13 +17,15 @@ const REACHED: Readonly<Record<string, string>> = {
   members: "The IDs go with their counter, or in the background.",
   events: "A reservation's timestamp and label go with its ID.",
   sums: "The sums go with their counter.",
+  label_sums: "The sums of labels go with their counter, or in the background.",
   small_values: "A string or hash under the subject's prefix goes like a counter.",
   event_chains: "A chain goes with its counter.",
   event_log: "Background work removes the events of a removed counter.",
   event_subtotals: "The labels go with the events.",
   rules: "A step removes the override and its calendars.",
   limit_states: "Timers go with their period or assignment, and the scan lists the other rows.",
-  periods: "Steps remove periods, accounts, grants, series and listed sets, and blank the listed notices.",
+  periods:
+    "Steps remove periods, accounts, grants, budgets, series and listed sets, and blank the listed notices.",
   plans: "The last step removes the assignment.",
   outcomes: "A remembered outcome expires after 10 minutes.",
   sessions: "A session expires 10 minutes after its last use.",
@@ -43,13 +45,22 @@ function fillTables(node: ErasingNode): void {
   node.apply(putPlan("pro", { p: { max: 12n } }));
   node.apply(assign(ADA, { plan: "pro", next: { plan: undefined, from: node.time + DAY_MS } }));
   node.apply(putOverride("p", ADA, { max: 3n, zone: "Asia/Tokyo" }));
+  node.apply(putPolicy("p", { ...node.policy.settings, labels: ["user"] }));
+  const labels = [`user=${ADA}`];
+  node.apply({
+    kind: "budget",
+    policy: "p",
+    subject: ADA,
+    name: `user=${ADA}`,
+    settings: { max: 50n, notifyAt: [1] },
+  });
   node.apply(putGrant("p", ADA, "g", 99n));
   for (let at = 0; at < 12; at++) node.record(ADA, `${ADA}-${at}`, { label: `${ADA}-${at}` });
-  const call = { subject: ADA, cost: 1n, event: `${ADA}-held`, label: ADA };
+  const call = { subject: ADA, cost: 1n, event: `${ADA}-held`, label: ADA, labels };
   const reservation = check({ ...call, policy: "p" }, { ...call, policy: "rate" });
   node.run({ ...reservation, hold: { afterMs: DAY_MS } }, { idempotency: keyed("k") });
   node.apply(OPEN);
-  node.run(check({ policy: "p", subject: ADA, cost: 1n }), { idempotency: place(1, 0) });
+  node.run(check({ policy: "p", subject: ADA, cost: 1n, labels }), { idempotency: place(1, 0) });
   node.apply(add(`p:${ADA}:own`, 1n, { once: ADA }));
   node.apply({ kind: "setSmall", key: `p:${ADA}:text`, small: `s${ADA}`, accepts: "all" });
 }
