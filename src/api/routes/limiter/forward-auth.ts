@@ -20,6 +20,7 @@ const TOKEN: Parameter = {
   required: true,
   schema: z.string(),
   example: "none",
+  before: "labels",
   description:
     "The gateway's API token, without `Bearer`. If authentication is off, send any value. The header is " +
     "required even then, so that a web page cannot call this route.",
@@ -54,6 +55,12 @@ export const gateRequest = route({
           "`-`. The subject of a credential, such as `Authorization`, `Cookie` or `X-Api-Key`, is its SHA-256 hash.",
       }),
     hash: choice(["true"]).optional().meta({ description: "Hash the subject, whatever the header's name." }),
+    cost: wholeNumber(1, Number.MAX_SAFE_INTEGER)
+      .default(1)
+      .meta({ description: "How much the request uses." }),
+    refusal: choice(["429", "403"])
+      .default("429")
+      .meta({ description: "The status of a refusal. nginx needs 403." }),
     labels: labelHeaders.optional().meta({
       description:
         "The request header that holds each named label, as in `project:X-Project,key:X-Api-Key`. A label has the same value as " +
@@ -61,12 +68,6 @@ export const gateRequest = route({
         "empty or repeated, the check lacks the label, and fails if the policy lists its name. The gateway must set each header, " +
         "or pass on a credential that your application verifies.",
     }),
-    cost: wholeNumber(1, Number.MAX_SAFE_INTEGER)
-      .default(1)
-      .meta({ description: "How much the request uses." }),
-    refusal: choice(["429", "403"])
-      .default("429")
-      .meta({ description: "The status of a refusal. nginx needs 403." }),
   }),
   // http/forward-auth.ts reads the token, before the caller is identified.
   headers: { parameters: [TOKEN], parse: () => undefined },
