@@ -227,6 +227,7 @@ describe("before the cluster has the version with labels", () => {
     ["DELETE", `${BUDGETS}/total`],
     ["PATCH", "/v1/policies/tokens", { labels: ["key"] }],
     ["PUT", "/v1/policies/tokens", { ...MONTHLY, labels: ["key"] }],
+    ["PATCH", "/v1/policies/tokens?dryRun=true", { labels: ["key"] }],
     ["POST", "/v1/limit", LABELLED],
     ["POST", "/v1/usage", { ...LABELLED, event: "e" }],
     ["POST", "/v1/webhooks", { url: "http://127.0.0.1:1/", groupBy: "labels.key" }],
@@ -234,11 +235,12 @@ describe("before the cluster has the version with labels", () => {
     await expectRefusal(await (await startOld()).send(method, path, body, AS_OPERATOR), "UPGRADE_PENDING");
   });
 
-  it("requests with empty labels are served, and so are the listings", async () => {
+  it("requests with empty labels are served, and so are reads", async () => {
     const api = await startOld();
     for (const labels of [{}, null])
       expect(await api.limit({ ...CHECK, labels })).toMatchObject({ allowed: true });
     await api.put("tokens", { ...MONTHLY, labels: [] });
+    expect(await api.limit({ ...LABELLED, dryRun: true })).toMatchObject({ allowed: true });
     expect(await api.budgets()).toEqual([]);
     expect(await api.parts()).toEqual({ null: 2 });
   });

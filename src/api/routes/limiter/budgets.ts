@@ -20,11 +20,10 @@ import { query, wholeNumber } from "../../request/query.ts";
 import { fieldSchemas, POLICY, SUBJECT, type SubjectPath, toSettings } from "../../request/rules.ts";
 import { type PathInput, type RouteServices, route } from "../../route.ts";
 import { remainingInBudget } from "../../steps/budget-bodies.ts";
-import { type RuleRequest, SUBJECT_CHANGE } from "../../steps/change-rule.ts";
+import { previewChange, type RuleRequest, SUBJECT_CHANGE } from "../../steps/change-rule.ts";
 import { LINEARIZABLE, readAsCaller, readState } from "../../steps/read.ts";
-import { explainRefusal } from "../../steps/refusal-text.ts";
 import { type DoneOutcome, exactJson } from "../../steps/response-bodies.ts";
-import { inspectionNeed, RULE_ERRORS, requireLabelsVersion, requirePolicy } from "../../steps/rules.ts";
+import { inspectionNeed, RULE_ERRORS, requirePolicy } from "../../steps/rules.ts";
 import { readUsage } from "../../steps/subject-usage.ts";
 import { performWrite, toCommand, writeHeaders } from "../../steps/write.ts";
 import { jsonContent } from "../content.ts";
@@ -109,10 +108,7 @@ async function changeBudget(
     const audited = (outcome: DoneOutcome) => (hasChanged(outcome) ? {} : undefined);
     return await performWrite({ call, command, responder: { positions: false, done }, audited }, node);
   }
-  requireLabelsVersion(node.service);
-  const { outcome } = (await readState(node.service, { kind: "ruleChange", operation }, LINEARIZABLE)).answer;
-  if (outcome.kind === "refused") throw new ProblemError(outcome.code, explainRefusal(outcome, operation));
-  return done(call, outcome);
+  return done(call, await previewChange(node, operation));
 }
 
 const CHANGE = { path: `${PATH}/:budget`, ...SUBJECT_CHANGE, tag: "Limiting", param: BUDGET } as const;
