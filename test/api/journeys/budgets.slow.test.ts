@@ -29,7 +29,9 @@ class Platform {
   }
 
   static async start(): Promise<Platform> {
-    const platform = new Platform(await ProcessCluster.start({ size: 1 }));
+    const flags = ["--new-cluster"];
+    const platform = new Platform(await ProcessCluster.start({ size: 1, launch: () => ({ flags }) }));
+    flags.pop();
     onTestFinished(() => platform.cluster.stop());
     await platform.ok("PUT /v1/policies/rpm", { max: 100_000, window: "1m", algorithm: "sliding" });
     const spend = { max: 1_000, per: "month", lateEvents: "3d", labels: ["project", "key"] };

@@ -7,7 +7,7 @@ import { type Fields, LimitBench } from "../kits/limit-kit.ts";
 const POLICIES: readonly Fields[] = [
   { max: 5, window: "1m", algorithm: "bucket", burst: 9, enforce: false, subjects: "ip", blockFor: "15m" },
   { max: 5, per: "month", zone: "Europe/Berlin", anchor: "2026-01-31", expires: "34d", lateEvents: "3d" },
-  { max: 5, per: "day", notifyAt: [80, 100], notifyBelow: 2, maxOverage: 0 },
+  { max: 5, per: "day", notifyAt: [80, 100], notifyBelow: 2, maxOverage: 0, labels: ["project", "key"] },
   { max: 5, per: "month", measure: "peak", lateEvents: "3d", keepEvents: "60d" },
   { max: 5, algorithm: "concurrent" },
 ];

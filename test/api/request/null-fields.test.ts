@@ -61,7 +61,7 @@ const CASES = OPERATIONS.flatMap(({ method, path, body }) => {
   const isOption = ({ field, absent }: Pair) =>
     ["newPeriod", "asOf", "force"].includes(field) || "next" in Object(absent);
   const isKept = ({ field }: Pair) =>
-    method === "PUT" && path.startsWith("/v1/policies/") && KEPT_FIELDS.some((name) => name === field);
+    method === "PUT" && /:(?:policy|subject)$/.test(path) && KEPT_FIELDS.some((name) => name === field);
   return pairs(plain).map((pair) => ({
     ...pair,
     ...body,
