@@ -240,14 +240,19 @@ it("the limits page keeps the list of blocked subjects current, and unblocks the
   for (const subject of ["<b>eve", "bob"]) {
     await page.getByRole("button", { name: `Unblock ${subject}` }).click();
     await page.getByRole("dialog").getByText(/ UTC/).waitFor();
-    if (subject !== "bob") await page.getByLabel("Reason").fill("ticket 7");
+    await page.getByLabel("Reason").fill("ticket 7");
     expect(await violations(page)).toEqual([]);
     await confirm(page, "Unblock");
     const usage = await client.policies.subject("login", subject);
     expect([usage.remaining, usage.blockedUntil]).toEqual([1n, undefined]);
   }
   await expectBlocked(page, ["ada"]);
-  expect((await client.changes.page({ subject: "<b>eve" })).changes[0]?.reason).toBe("ticket 7");
+  const { changes } = await client.changes.page({ limit: 3 });
+  expect(changes.map(({ kind, subject, reason }) => `${kind} ${subject}: ${reason}`)).toEqual([
+    "reset bob: ticket 7",
+    "reset <b>eve: ticket 7",
+    "override <b>eve: ticket 7",
+  ]);
   expect((await client.policies.subject("login", "<b>eve")).override).toEqual({ enforce: true });
 });
 

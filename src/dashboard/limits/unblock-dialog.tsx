@@ -48,8 +48,7 @@ export function UnblockDialog({ target, onDone, ...callbacks }: UnblockProps): V
             resets the subject's usage.
           </p>
         )}
-        {/* The history does not record the reset of a window. */}
-        {usage && isBlockedByOverride(usage) && <ReasonField />}
+        <ReasonField />
       </RequestForm>
     </Dialog>
   );
@@ -70,7 +69,7 @@ async function unblock(
     usage = await policies.subject(policy, subject);
   }
   // With `blockFor`, a call that the limit of 0 has refused has started a timed block too.
-  if (usage.blockedUntil !== undefined) usage = await policies.reset(policy, subject);
+  if (usage.blockedUntil !== undefined) usage = await policies.reset(policy, subject, options);
   return usage.enforce && usage.remaining === 0n
     ? `Unblocked ${name}, but it has nothing left, so its calls are still refused.`
     : `Unblocked ${name}.`;

@@ -103,6 +103,40 @@ it("a dry run, a refusal, usage and the reset of a rate limit add no record", as
   expect(await api.changes()).toEqual(earlier);
 });
 
+describe.for([
+  { version: 13, isRecorded: true },
+  { version: 12, isRecorded: false },
+])("in cluster version $version, the reset of a short limit", ({ version, isRecorded }) => {
+  async function startShortLimits(): Promise<CreditBench> {
+    const api = await start();
+    await api.put("daily", { max: 5, per: "day" });
+    await api.put("login", { max: 1, window: "1m", blockFor: "1h" });
+    api.service.logVersion = version;
+    api.service.about = { clusterVersion: version };
+    return api;
+  }
+
+  it.for(["api", "daily", "login"])(`with a reason is recorded: ${isRecorded} (%s)`, async (policy) => {
+    const api = await startShortLimits();
+    await api.limit({ policy, subject: "ada" });
+    for (const reason of ["ticket 7", "again"])
+      await api.ok("POST", `/v1/policies/${policy}/subjects/ada/reset`, undefined, because(reason));
+    const records = [
+      { reason: "again", before: { used: 0 }, after: { used: 0 } },
+      { reason: "ticket 7", policies: [policy], subject: "ada", before: { used: 1 }, after: { used: 0 } },
+    ];
+    expect(await api.changes("?kind=reset")).toMatchObject(isRecorded ? records : []);
+  });
+
+  it(`without a reason is recorded if it lifts a block: ${isRecorded}`, async () => {
+    const api = await startShortLimits();
+    for (const subject of ["ada", "eve", "eve"]) await api.limit({ policy: "login", subject });
+    for (const subject of ["ada", "eve", "eve"]) await api.ok("POST", `/v1/policies/login/subjects/${subject}/reset`);
+    const record = { subject: "eve", before: { blockedUntil: iso(START + 3_600_000) } };
+    expect(await api.changes("?kind=reset")).toMatchObject(isRecorded ? [record] : []);
+  });
+});
+
 describe("the header Raftally-Reason", () => {
   it.for([
     ["a stray percent sign", "50% off"],

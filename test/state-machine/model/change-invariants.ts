@@ -37,10 +37,12 @@ import { PLANS } from "../../../src/state-machine/storage/rules/plan-rows.ts";
 import { assignmentAt } from "../../../src/state-machine/storage/rules/plan-types.ts";
 import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import type { Transaction } from "../../../src/state-machine/storage/transaction/transaction.ts";
+import { LIMIT_STATES } from "../../../src/state-machine/storage/working-set/limit-state-rows.ts";
 import { Violation } from "../../sim/violation.ts";
 
 const KEPT_MS = 400 * DAY_MS;
 const FIRST_FORMAT = versionFormats(12).payload;
+const FIRST_RESET_FORMAT = versionFormats(13).payload;
 const ALL = 1_000_000;
 
 interface Entry {
@@ -124,12 +126,14 @@ function checkOperation(
   const { workingSet, totals } = transaction;
   const { changes: first = 0 } = totals;
   const before = readFacts(transaction, operation);
+  const resets = predictResets(transaction, operation);
   const outcome = apply();
   const records = Array.from({ length: (totals.changes ?? 0) - first }, (_, at) => {
     const serial = first + at + 1;
     return { serial, ...(readChange(workingSet.rows(PERIODS), recordId(serial)) ?? fail("no row", serial)) };
   });
   if (operation.kind === "erase") erased.add(operation.subject);
+  if (outcome.kind === "done") checkResets(resets, payload, records);
   if (before === undefined && records.length === 0) return outcome;
   const after = readFacts(transaction, operation);
   const isOld = (payload.format ?? 1) < FIRST_FORMAT;
@@ -138,8 +142,7 @@ function checkOperation(
     if (records.length > 0) fail("a record without a change", { operation, records });
     return outcome;
   }
-  const item = payload.items.find((one) => one.kind === "command" && one.command.operation === operation);
-  const { by, reason }: Author = (item?.kind === "command" && item.command.author) || {};
+  const { by, reason } = findAuthor(payload, operation);
   for (const record of records) {
     if (record.time !== totals.time || record.by !== by || record.reason !== reason)
       fail("another time or author", { record, by, reason });
@@ -148,6 +151,55 @@ function checkOperation(
   if (before !== undefined && after !== undefined) checkRecord(operation, { before, after }, records);
   expected.push(...records);
   return outcome;
+}
+
+interface Reset {
+  readonly operation: Operation;
+  readonly policy: string;
+  readonly isLongQuota: boolean;
+  readonly liftsBlock: boolean;
+}
+
+/** Reads each limit of a reset before it is applied. */
+function predictResets({ workingSet, totals: { time } }: Transaction, operation: Operation): Reset[] {
+  if (operation.kind !== "limit" || operation.resets !== true) return [];
+  return operation.limits.flatMap((limit) => {
+    if (!("policy" in limit)) return [];
+    const { policy, subject } = limit;
+    const { unit = "", blockMs = 0 } = workingSet.rows(RULES).policy(policy)?.settings ?? {};
+    const block = workingSet.rows(LIMIT_STATES).get(`${policy}:${subject}\u0001block`);
+    const liftsBlock =
+      block !== undefined && block.since <= time && time < Math.min(block.at, block.since + blockMs);
+    return { operation, policy, isLongQuota: ["week", "month", "year"].includes(unit), liftsBlock };
+  });
+}
+
+/** The reset of a long quota without a reason has a record only if it changes the usage, which the tests of the API check. */
+function checkResets(
+  resets: readonly Reset[],
+  payload: DecodedPayload,
+  records: readonly ListedChange[],
+): void {
+  const isNew = (payload.format ?? 1) >= FIRST_RESET_FORMAT;
+  for (const reset of resets) {
+    const hasReason = findAuthor(payload, reset.operation).reason !== undefined;
+    const isRequired = isNew && (hasReason || reset.liftsBlock);
+    const isRecorded = records.some(({ policies }) => policies[0] === reset.policy);
+    if (isRequired && !isRecorded) fail("a reset without a record", reset);
+    if (reset.isLongQuota) continue;
+    if (isRecorded && !isRequired) fail("a record of a routine reset", reset);
+    const kind = hasReason
+      ? "a reset with a reason"
+      : reset.liftsBlock
+        ? "a lifted block"
+        : "a routine reset";
+    seen?.add(`${kind} in payload format ${payload.format}`);
+  }
+}
+
+function findAuthor({ items }: DecodedPayload, operation: Operation): Author {
+  const item = items.find((one) => one.kind === "command" && one.command.operation === operation);
+  return (item?.kind === "command" && item.command.author) || {};
 }
 
 interface Facts {

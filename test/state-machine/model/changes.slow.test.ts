@@ -12,6 +12,7 @@ import {
 import { slowCases } from "../../support/cases.ts";
 import { WIDE } from "../generators/commands.ts";
 import { erasureHistory } from "../generators/erasure-history.ts";
+import { limiterHistory } from "../generators/limiter-commands.ts";
 import { planHistory } from "../generators/plan-commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 import { checkingChanges, collectChangeCases, withAuthors } from "./change-invariants.ts";
@@ -56,6 +57,22 @@ it("each change has one record in logs of cluster versions 11 and 12, and no row
     "an expired record",
   ];
   const required = [...kinds, ...others, "an author", "no author", `a change in payload format ${FORMAT_11}`];
+  expect(
+    required.filter((name) => !cases.has(name)),
+    "never happened",
+  ).toEqual([]);
+});
+
+it("a short limit's reset has a record from cluster version 13 if it has a reason or lifts a block", () => {
+  const formats = [FORMAT_11, FORMAT_12];
+  const cases = collectChangeCases(() => {
+    for (let seed = 1; seed <= Math.max(60, slowCases(300)); seed++)
+      for (const format of formats)
+        run(limiterHistory(seed, 60, 0, 6).map((payload) => ({ ...payload, format })));
+  });
+  const required = ["a reset with a reason", "a lifted block", "a routine reset"].flatMap((kind) =>
+    formats.map((format) => `${kind} in payload format ${format}`),
+  );
   expect(
     required.filter((name) => !cases.has(name)),
     "never happened",
