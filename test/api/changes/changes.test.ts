@@ -131,7 +131,8 @@ describe.for([
   it(`without a reason is recorded if it lifts a block: ${isRecorded}`, async () => {
     const api = await startShortLimits();
     for (const subject of ["ada", "eve", "eve"]) await api.limit({ policy: "login", subject });
-    for (const subject of ["ada", "eve", "eve"]) await api.ok("POST", `/v1/policies/login/subjects/${subject}/reset`);
+    for (const subject of ["ada", "eve", "eve"])
+      await api.ok("POST", `/v1/policies/login/subjects/${subject}/reset`);
     const record = { subject: "eve", before: { blockedUntil: iso(START + 3_600_000) } };
     expect(await api.changes("?kind=reset")).toMatchObject(isRecorded ? [record] : []);
   });
@@ -242,6 +243,22 @@ describe("listing the changes", () => {
     expect(await kinds(api, "?policy=api")).toBe("override acme2,policy");
     expect(await api.refusal("GET", "/v1/changes?kind=rule")).toBe("INVALID_QUERY");
     expect(await api.refusal("GET", "/v1/changes?cursor=x")).toBe("INVALID_QUERY");
+  });
+
+  it("gives a subject's history only the plans that it has had or scheduled", async () => {
+    const api = await start();
+    for (const plan of ["team", "gold", "early"])
+      await api.ok("PUT", `/v1/plans/${plan}`, { limits: { tokens: { max: 9 } } });
+    const plans = async (subject: string): Promise<unknown[]> =>
+      (await api.changes(`?subject=${subject}&kind=plan`)).map(({ name }) => name);
+    api.service.logVersion = 11;
+    await api.ok("PATCH", "/v1/subjects/old", { plan: "early" });
+    api.service.logVersion = NEWEST_VERSION;
+    await api.ok("PATCH", SUBJECT, { plan: "free" });
+    await api.ok("PATCH", SUBJECT, { plan: "pro", next: { plan: "team", from: iso(START + DAY_MS) } });
+    expect(await plans("acme")).toEqual(["team", "pro", "free"]);
+    expect(await plans("old")).toEqual(["early"]);
+    expect(await plans("new")).toEqual([]);
   });
 
   it("finds the changes of an IPv6 address under its network, and of a long subject under its full name", async () => {

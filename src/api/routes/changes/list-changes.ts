@@ -6,13 +6,14 @@ import { escapeSubject, type NodeService } from "../../../node/service/index.ts"
 import {
   CHANGE_KEPT_MS,
   type ChangeRecordsQuery,
+  decodeChangedValue,
   type ListedChange,
   withNetwork,
 } from "../../../state-machine/index.ts";
 import type { Call } from "../../http/call.ts";
 import { choice, query, wholeNumber } from "../../request/query.ts";
 import { route } from "../../route.ts";
-import { LINEARIZABLE, readAsCaller } from "../../steps/read.ts";
+import { LINEARIZABLE, readAsCaller, readState } from "../../steps/read.ts";
 import { exactJson } from "../../steps/response-bodies.ts";
 import { listingNeeds, mayInspect, RULE_ERRORS } from "../../steps/rules.ts";
 import { jsonContent } from "../content.ts";
@@ -26,7 +27,7 @@ const RECORDS_PER_READ_MAX = 200;
 const EXAMINED_MAX = 2_000;
 
 const OPERATOR_KINDS: readonly ChangeKind[] = ["token", "access", "webhook", "databases", "resume"];
-/** Changes of policies and plans alter the limits of many subjects, so each subject's history includes them. */
+/** Changes of policies and plans alter the limits of many subjects, so a subject's history includes them. */
 const SHARED_KINDS: readonly ChangeKind[] = ["policy", "plan"];
 /** No record of these kinds has a subject, so their indexes are complete. */
 const INDEXED_KINDS: readonly ChangeKind[] = [...SHARED_KINDS, ...OPERATOR_KINDS, "appliedExpiry"];
@@ -85,6 +86,27 @@ async function findRecords(
   return { found, next };
 }
 
+/**
+ * Returns the plans that a subject has had or scheduled while the records were kept. Returns undefined if the subject has too many
+ * records to tell.
+ */
+async function findOwnPlans(
+  call: Call,
+  service: NodeService,
+  subject: string,
+): Promise<ReadonlySet<string | undefined> | undefined> {
+  const escaped = escapeSubject(subject);
+  const { answer } = await readState(service, { kind: "plans", names: [], subject: escaped }, LINEARIZABLE);
+  const search = { among: { subjects: [escaped], kinds: [] }, limit: EXAMINED_MAX };
+  const { found, next } = await findRecords(call, service, search, ({ kind }) => kind === "assignment");
+  if (next !== undefined) return undefined;
+  const recorded = found
+    .flatMap(({ before, after }) => [before, after])
+    .filter((value) => value !== undefined)
+    .map((value) => decodeChangedValue("assignment", value));
+  return new Set([answer.assignment, ...recorded].flatMap((one) => [one.plan, one.next?.plan]));
+}
+
 const EXAMPLE = {
   id: 8,
   at: "2026-12-24T08:00:01.330Z",
@@ -113,7 +135,7 @@ export const listChanges = route({
   help: "?subject=&kind=&policy=&cursor=",
   query: query({
     subject: z.string().optional().meta({
-      description: "Only this subject's changes, and those of policies and plans.",
+      description: "Only this subject's changes, those of policies, and those of the plans that it has had.",
     }),
     kind: z
       .array(choice(CHANGE_KINDS, `one of ${CHANGE_KINDS.join(", ")}`))
@@ -136,7 +158,9 @@ export const listChanges = route({
   errors: RULE_ERRORS,
   curl: { target: "/v1/changes?subject=acme" },
   async handle({ call, query: { subject, kind: kinds = [], policy, limit, cursor } }, { service }) {
+    const plans = subject === undefined ? undefined : await findOwnPlans(call, service, subject);
     const isWanted = (record: ListedChange): boolean =>
+      (record.kind !== "plan" || plans === undefined || plans.has(record.name)) &&
       (kinds.length === 0 || kinds.includes(record.kind)) &&
       (policy === undefined || record.policies.includes(policy)) &&
       isVisible(call, record);
