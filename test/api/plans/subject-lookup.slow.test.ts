@@ -52,6 +52,16 @@ it("searches subject names case-insensitively, without matching a key's escapes 
   expect([await search("ü:"), await search("3A"), await search("2030")]).toEqual([["x-Ü:%"], [], []]);
 });
 
+it.for([
+  ["2001:db8::7", "2001:db8:0:0::/64"],
+  ["[2001:DB8:0:0:1::8]:443", "2001:db8:0:0::/64"],
+  ["::ffff:10.0.0.7", "10.0.0.7"],
+] as const)("a search for the address %s finds %s, in which it is counted", async ([address, counted]) => {
+  await client.limit({ policy: "ip", subject: address });
+  expect(await search(address)).toEqual([counted]);
+  expect(await search(address, { read: ["api:"] })).toEqual([]);
+});
+
 it("a subject search that matches 201 names ranks the exact match first, and a narrower search finds names at the end of the sort order", async () => {
   const names = ["b", ...Array.from({ length: 100 }, (_, at) => [`ab${at}`, `b${at}`]).flat()];
   await client.usage.record(names.map((subject) => ({ policy: "tokens", subject, event: "e" })));

@@ -1,7 +1,7 @@
 /** The routes that find a subject and its refusals. */
 
 import { z } from "zod";
-import { KEY_BYTES_MAX, PAGE_MAX } from "../../../base/index.ts";
+import { KEY_BYTES_MAX, networkOf, PAGE_MAX, withoutPort } from "../../../base/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import {
   describeSubject,
@@ -67,6 +67,23 @@ async function listByPlan(
   return uncached(call, JSON.stringify({ subjects: subjects.map(describeSubject), more, next }));
 }
 
+/** Returns the escaped subjects that contain `text`. Those that begin with it come first. */
+async function searchNames(
+  call: Call,
+  service: NodeService,
+  text: string,
+  ranges: ReturnType<typeof subjectRanges>,
+): Promise<{ readonly names: readonly string[]; readonly more: boolean }> {
+  const scan = { kind: "subjects", text, ranges, limit: FOUND_MAX, examinedMax: EXAMINED_MAX } as const;
+  const [{ answer }, { logs }] = await Promise.all([
+    readAsCaller(call, service, scan, asCaller(call)),
+    collectRefusals(call, service, text),
+  ]);
+  const names = [...answer.subjects, ...logs.map(({ subject }) => subject)];
+  names.sort((a, b) => Number(b.startsWith(text)) - Number(a.startsWith(text)) || (a < b ? -1 : 1));
+  return { names, more: answer.more };
+}
+
 export const findSubjects = route({
   method: "GET",
   path: "/v1/subjects",
@@ -78,7 +95,7 @@ export const findSubjects = route({
   description:
     `Returns up to ${FOUND_MAX} subjects that have a plan, an override, a grant, stored usage or a recent refusal in a ` +
     "policy for which the caller's permissions cover `POLICY:SUBJECT:`. The search stops after a million names, " +
-    "but first reads those that begin with exactly the text.\n\n" +
+    "but first reads those that begin with exactly the text. An IPv6 address also finds its /64 network.\n\n" +
     "With `plan`, lists the subjects that have the plan now, in the order of their escaped names. Continue until a page " +
     "has no `next`, even after a short or empty page.",
   help: "?search=acm or ?plan=pro; GET /v1/subjects/{subject}/refusals lists recent refusals",
@@ -110,21 +127,16 @@ export const findSubjects = route({
       throw new ProblemError("INVALID_QUERY", "give either search, or plan with its limit and cursor");
     const { policies } = (await readAsCaller(call, service, { kind: "policies" }, asCaller(call))).answer;
     const { plans, time } = (await readState(service, { kind: "plans" }, LINEARIZABLE)).answer;
-    const text = escapeSubject(search);
     const ranges = subjectRanges(policies, plans, visiblePrefixes(call));
     if (plan !== undefined) {
       const after = cursor === undefined ? undefined : decodeCursor(cursor, plan);
       return listByPlan(call, service, { plan, time, ranges, after, limit: limit ?? PAGE_DEFAULT });
     }
-    const scan = { kind: "subjects", text, ranges, limit: FOUND_MAX, examinedMax: EXAMINED_MAX } as const;
-    const [{ answer }, { logs }] = await Promise.all([
-      readAsCaller(call, service, scan, asCaller(call)),
-      collectRefusals(call, service, text),
-    ]);
-    const found = [...new Set([...answer.subjects, ...logs.map(({ subject }) => subject)])];
-    found.sort((a, b) => Number(b.startsWith(text)) - Number(a.startsWith(text)) || (a < b ? -1 : 1));
-    const subjects = found.slice(0, FOUND_MAX).map(describeSubject);
-    return uncached(call, JSON.stringify({ subjects, more: answer.more || found.length > FOUND_MAX }));
+    const texts = [...new Set([search, networkOf(withoutPort(search))])].map(escapeSubject);
+    const results = await Promise.all(texts.map((text) => searchNames(call, service, text, ranges)));
+    const found = [...new Set(results.flatMap(({ names }) => names))];
+    const more = results.some((result) => result.more) || found.length > FOUND_MAX;
+    return uncached(call, JSON.stringify({ subjects: found.slice(0, FOUND_MAX).map(describeSubject), more }));
   },
 });
 
