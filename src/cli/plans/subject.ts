@@ -96,13 +96,16 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
     }
     const limits = subject.limits.map((one) => ({
       ...one,
-      per: one.per ?? one.window,
+      limit: one.rate?.max ?? one.limit,
+      per: one.per ?? one.rate?.window ?? one.window,
+      burst: one.rate && one.rate.max !== one.limit ? one.limit : undefined,
       held: one.held ?? 0,
       resetAt: one.limit > 0n || one.maxOverage ? one.resetAt : undefined,
     }));
     terminal.out(formatAssignment(subject));
     const usage = ["used", "held", "remaining", "resetAt"] as const;
-    print("Limits:", limits, "policy", "limit", "per", "source", ...usage, "enforce");
+    const burst = limits.some((one) => one.burst !== undefined) ? (["burst"] as const) : [];
+    print("Limits:", limits, "policy", "limit", "per", ...burst, "source", ...usage, "enforce");
     for (const { policy, measure, blockedUntil } of limits) {
       if (measure !== undefined) terminal.out(`${policy} has the ${formatMeasure(measure)}.`);
       if (blockedUntil !== undefined) terminal.out(`Blocked by ${policy} until ${blockedUntil}.`);

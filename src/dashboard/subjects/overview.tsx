@@ -6,7 +6,7 @@ import { ReadStatus } from "../app/read-status.tsx";
 import { limitsAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
 import type { Read } from "../counters/use-read.ts";
-import { formatSubject, formatTimestamp } from "../format.ts";
+import { formatInteger, formatSubject, formatTimestamp } from "../format.ts";
 import { keyPrefix } from "../limits/subject.tsx";
 import { Usage } from "../limits/usage.tsx";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
@@ -83,16 +83,23 @@ function NothingStored({ name }: { readonly name: string }): VNode | null {
   );
 }
 
+/** A bucket's `limit` is its burst, and its `window` is the time in which the burst refills. */
+function describeSpan({ per, window, rate, limit }: SubjectLimit): string {
+  if (rate === undefined) return (per ?? window) ? `per ${per ?? window}` : "at once";
+  const burst = rate.max === limit ? "" : ` with a burst of ${formatInteger(limit)}`;
+  return `${formatInteger(rate.max)} per ${rate.window}${burst}`;
+}
+
 /** `source` replaces the tags for a plan and an override, which need not have set the limit. */
-function Limit({ policy, source, per, window, ...usage }: SubjectLimit): VNode {
+function Limit(usage: SubjectLimit): VNode {
+  const { policy, source, per } = usage;
   const isPrepaid = per && usage.enforce && usage.limit === 0n && !usage.maxOverage && source !== "override";
-  const span = (per ?? window) ? `per ${per ?? window}` : "at once";
   return (
     <div class="limits-subject">
       <h3>
         <Link href={limitsAddress(policy, usage.subject)}>{policy}</Link>{" "}
         <span class="faint small">
-          {isPrepaid ? "credit only" : span}, set by the {source}
+          {isPrepaid ? "credit only" : describeSpan(usage)}, set by the {source}
         </span>
       </h3>
       <Usage {...usage} hidesSources />

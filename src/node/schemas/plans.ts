@@ -34,6 +34,12 @@ const subjectLimit = z.object({
   source: z.enum(["override", "plan", "policy"]).describe("Where `limit` or its rate comes from"),
   per: z.string().describe("As in the policy").optional(),
   window: z.string().describe("`windowMs` as a duration, unless `per` is set").optional(),
+  rate: z
+    .object({ max: int64, window: z.string() })
+    .describe(
+      "Only for a bucket: its rule, such as 500 in `1h`. `limit` is its burst, and `window` the time in which that refills",
+    )
+    .optional(),
   ...LIMIT_SCHEMAS.SubjectUsage.shape,
   granted: int64.describe("The part of `used` that grants have paid for. Absent if it is 0").optional(),
   overage: int64.describe("The part of `used` beyond the limit and the grants. Absent if it is 0").optional(),

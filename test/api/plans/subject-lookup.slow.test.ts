@@ -62,6 +62,14 @@ it.for([
   expect(await search(address, { read: ["api:"] })).toEqual([]);
 });
 
+it("raftally subject shows a bucket's rule as it was written, with the subject's own max", async () => {
+  await client.policies.put("mail", { max: 500, window: "1h", algorithm: "bucket", burst: 3 });
+  await client.policies.override("mail", "sender", { max: 900 });
+  expect((await run("subject nobody")).out).toMatch(/^mail +500 +1h +3 +policy +0 +0 +3 /m);
+  expect((await run("subject sender")).out).toMatch(/^mail +900 +1h +3 +override /m);
+  await client.policies.delete("mail");
+});
+
 it("a subject search that matches 201 names ranks the exact match first, and a narrower search finds names at the end of the sort order", async () => {
   const names = ["b", ...Array.from({ length: 100 }, (_, at) => [`ab${at}`, `b${at}`]).flat()];
   await client.usage.record(names.map((subject) => ({ policy: "tokens", subject, event: "e" })));

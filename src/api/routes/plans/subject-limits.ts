@@ -1,3 +1,4 @@
+import { formatExactDuration } from "../../../base/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import { escapeSubject, unescapeSubject } from "../../../node/service/index.ts";
 import {
@@ -54,6 +55,12 @@ function findMaxOverage({ override, planned }: SubjectRules, { settings }: Polic
   return (own?.max !== 0n && (own?.maxOverage ?? planned?.maxOverage ?? settings.maxOverage)) || undefined;
 }
 
+function findRate({ override, planned }: SubjectRules, { settings }: Policy): SubjectLimit["rate"] {
+  if (settings.algorithm !== "bucket" || settings.windowMs === undefined) return undefined;
+  const max = override?.settings?.max ?? planned?.max ?? settings.max;
+  return { max, window: formatExactDuration(settings.windowMs) };
+}
+
 /** Splits the usage of the running period as its usage row does, but leaves out the usage before a reset. */
 async function readParts(
   { service }: RouteServices,
@@ -98,7 +105,8 @@ async function readLimit(
     const source = findSource(rules, verdict?.capacity === 0n);
     const parts = await readParts(node, stored, named.subject, checked);
     const maxOverage = findMaxOverage(rules, stored);
-    return [{ policy, source, ...describeSettings(span), ...usage, ...parts, maxOverage, grants }];
+    const rate = findRate(rules, stored);
+    return [{ policy, source, ...describeSettings(span), rate, ...usage, ...parts, maxOverage, grants }];
   } catch (error) {
     if (error instanceof ProblemError && ["POLICY_NOT_FOUND", "NOT_ALLOWED"].includes(error.code)) return [];
     throw error;
