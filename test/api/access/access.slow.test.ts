@@ -280,6 +280,16 @@ describe("API tokens", () => {
     await expectRefusal(await get(bench, "/v1/tokens"), "TOKEN_REQUIRED");
   });
 
+  it("cannot get the name anonymous, but one that an earlier release has created can be revoked", async () => {
+    const bench = makeBench();
+    const headers = bearer(OPERATOR);
+    const body = SHOP.replace("shop", "anonymous");
+    await expectRefusal(await post(bench, "/v1/tokens", { headers, body }), "INVALID_BODY", /^name /);
+    const value = JSON.stringify({ hash: "h", may: {}, created: 1 });
+    await bench.service.write({ operation: { kind: "setting", name: "token:anonymous", value } });
+    expect((await bench.api.request("/v1/tokens/anonymous", { method: "DELETE", headers })).status).toBe(200);
+  });
+
   it("cannot be created with an expiry in the past", async () => {
     const bench = makeBench();
     const headers = bearer(OPERATOR);
