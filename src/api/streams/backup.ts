@@ -63,7 +63,7 @@ export const LAST_BACKUP_SETTING = "last-backup";
 
 export interface LastBackup {
   readonly clusterId: string;
-  /** When the backup was reported, in Unix ms. */
+  /** When the backup's snapshot was requested, in Unix ms. */
   readonly atMs: number;
   readonly index: number;
   readonly counters: number;

@@ -214,7 +214,7 @@ export class BackupSchedule {
       const backup = await testRestore(part, this.#folder);
       const verdict = follower.stranger ?? this.#history.judgeBackup(backup);
       if (verdict === "foreign" || verdict === "reverted") {
-        await raiseAlert(source);
+        await raiseAlert(source.node);
         throw this.#refuse(verdict);
       }
       const savedAt = markSaved(part);

@@ -23,6 +23,14 @@ it("recording a finished backup does not change the next backup's due time, and 
   expect(await readStatus(bench)).toEqual({ last: second, due });
 });
 
+it("dates a backup by its snapshot, which can be long before the report", async () => {
+  const bench = makeBench();
+  const before = Date.now();
+  await put(bench, "/v1/backup/last", { index: 7, counters: 2, ageMs: 600_000 });
+  const { last } = (await readStatus(bench)) as BackupStatus;
+  expect(Date.parse(last?.at ?? "") + 600_000).toSatisfy((ms: number) => before <= ms && ms <= Date.now());
+});
+
 it("an attempt to record a finished backup without a token, or with a negative index, is refused and leaves the status empty", async () => {
   const bench = makeBench();
   await expectRefusal(await put(bench, "/v1/backup/last", { index: 7, counters: 2 }, ""), "TOKEN_REQUIRED");

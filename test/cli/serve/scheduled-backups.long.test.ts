@@ -77,7 +77,7 @@ it("backup --every verifies each backup, runs --then, keeps the newest, and cont
   await until(() => handed().length >= 3 && served.announced.length >= 3, "three backups");
   const { next } = served.announced[0] as { next: string };
   expect(durationMs(next)).toSatisfy((ms: number) => ms > 300_000 && ms <= 601_000);
-  expect(served.recorded[0]).toEqual({ index: expect.any(Number), counters: 2 });
+  expect(served.recorded[0]).toEqual({ index: expect.any(Number), counters: 2, ageMs: expect.any(Number) });
   expect(said).not.toContain("dashboard");
 
   // One that is damaged on its way is none, and the next one comes all the same.
