@@ -198,7 +198,7 @@ export class BackupSchedule {
     );
   }
 
-  /** Returns undefined if the schedule was stopped before the download. */
+  /** Returns undefined if the schedule was stopped before the download was complete. */
   async #saveBackup(): Promise<{ readonly backup: CheckedBackup; readonly file: string } | undefined> {
     const { reload, terminal } = this.#options;
     const follower = this.#follower;
@@ -210,7 +210,13 @@ export class BackupSchedule {
       await Promise.all(this.#nodes().map((node) => checkBackupSpace(node, this.#folder, this.#stop)));
       if (this.#stop.aborted) return undefined;
       const time = follower.source?.page.time;
-      const source = await copyState(reload(), part, { terminal, stop: this.#stop });
+      const source = await copyState(reload(), part, { terminal, stop: this.#stop }).catch(
+        (error: unknown) => {
+          if (!this.#stop.aborted) throw error;
+          terminal.error("The schedule was stopped during a backup. The unfinished backup is discarded.");
+        },
+      );
+      if (source === undefined) return undefined;
       const backup = await testRestore(part, this.#folder);
       const verdict = follower.stranger ?? this.#history.judgeBackup(backup);
       if (verdict === "foreign" || verdict === "reverted") {

@@ -98,6 +98,35 @@ it("backup --every verifies each backup, runs --then, keeps the newest, and cont
   expect(await readBackup(join(folder, kept[0] ?? ""))).toMatchObject({ counters: 2 });
 });
 
+it("backup --every that is stopped during a download says so, and leaves no part of the backup", async () => {
+  const directory = temporaryDirectory();
+  ends.push(() => directory.remove());
+  let isDownloading = false;
+  const server = createServer((request, response) => {
+    if (request.url === "/v1/backup" && request.method === "GET") isDownloading = response.write("RFTLY");
+    else response.end("ok");
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  ends.push(() => server.close());
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const child = spawn(process.execPath, [
+    EXECUTABLE,
+    "backup",
+    directory.path,
+    "--every",
+    "1h",
+    "--url",
+    url,
+  ]);
+  ends.push(() => child.kill("SIGKILL"));
+  const said = Array.fromAsync(child.stderr.setEncoding("utf8"));
+  await until(() => isDownloading, "the download");
+  child.kill("SIGTERM");
+  expect((await said).join("").trim().split("\n").at(-1)).toBeMessage("backup: stopped during a download");
+  expect((await said).join("")).not.toContain("--timeout");
+  expect(readdirSync(directory.path).filter((name) => name.includes(".backup"))).toEqual([]);
+});
+
 it("backup --every authenticates with the new secret after --secret-file changes, and keeps that secret if the file is then deleted", async () => {
   const directory = temporaryDirectory();
   ends.push(() => directory.remove());
