@@ -121,8 +121,80 @@ describe("a dialog that is open while its subject is erased", () => {
     const dialog = await beginChange(page, "Add", "5");
     await client.subjects.erase("acme", { force: true });
     await submit(dialog);
-    expect(await awaitText(dialog.locator(".change-alert"))).toBeMessage("counter deleted meanwhile");
+    expect(await awaitText(dialog.locator(".change-alert"))).toBeMessage("subject erased");
     expect(await client.get(key)).toBeUndefined();
+  });
+
+  it.for([
+    ["has usage", "tokens:acme", "subject erased"],
+    ["does not exist yet", "images:acme:2030-03", "subject erased"],
+    ["is a fixed window", "api:acme:window", "counter deleted meanwhile"],
+  ] as const)("adds to a counter that %s only if the user insists", async ([, key, message], context) => {
+    const { client, open } = await start(context);
+    await client.policies.put("api", { max: 5, window: "1d", algorithm: "fixed" });
+    await client.limit({ policy: "api", subject: "acme" });
+    const page = await open(`/counters?key=${key}`);
+    if (key !== "api:acme:window") await page.getByRole("link", { name: "Grant credit" }).waitFor();
+    // Without the counter, the dialog needs a second request to see that the subject is stored.
+    const checked = key.startsWith("images") && page.waitForResponse("**/v1/subjects/acme");
+    const dialog = await beginChange(page, "Add", "5");
+    await checked;
+    await client.subjects.erase("acme", { force: true });
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await submit(dialog);
+      expect(await awaitText(dialog.locator(".change-alert"))).toBeMessage(message);
+    }
+    expect((await client.subjects.search("acme")).subjects).toEqual([]);
+    await dialog.getByRole("checkbox").check();
+    await submitAndClose(dialog);
+    expect((await client.subjects.search("acme")).subjects).toEqual([{ subject: "acme" }]);
+  });
+});
+
+describe("a dialog that is open during another change", () => {
+  async function expectOneRefusal(dialog: Locator, state: RegExp, isUnchanged: () => Promise<boolean>): Promise<void> {
+    await submit(dialog);
+    const text = (await awaitText(dialog.locator(".ops-problem"))) ?? "";
+    expect(text).toBeMessage("changed meanwhile", state.exec(text)?.[0]);
+    expect(await isUnchanged()).toBe(true);
+    await submitAndClose(dialog);
+    expect(await isUnchanged()).toBe(false);
+  }
+
+  it("undoes another plan, or a scheduled one, only after a second confirmation", async (context) => {
+    const { client, open } = await start(context);
+    const page = await open(ACME_PAGE);
+    const read = () => client.subjects.get("acme");
+    const dialog = await openDialog(page, "Change plan…");
+    await client.subjects.update("acme", { plan: "team" });
+    await page.locator("#subject-overview strong", { hasText: "team" }).waitFor();
+    await expectOneRefusal(dialog, /The subject[^.]* team\./, async () => (await read()).plan === "team");
+    await page.locator("#subject-overview strong", { hasText: "pro" }).waitFor();
+    await openDialog(page, "Change plan…");
+    await client.subjects.update("acme", { next: { plan: "team", from: "2030-04-01T00:00:00Z" } });
+    await dialog.locator(".change-caution").waitFor();
+    await expectOneRefusal(dialog, /The subject.* team from .* UTC\./, async () => "next" in (await read()));
+  });
+
+  it("overwrites or removes a newer override only after a second confirmation", async (context) => {
+    const { client, open } = await start(context);
+    const page = await open(ACME_LIMIT);
+    const isKept = async () => (await client.policies.subject("tokens", "acme")).limit === 900n;
+    for (const [label, fields] of [["Override…", { Limit: "700" }], ["Remove override…", {}]] as const) {
+      const dialog = await openDialog(page, label, fields);
+      await client.policies.override("tokens", "acme", { max: 900 });
+      await expectOneRefusal(dialog, /The override.* 900\./, isKept);
+      if (label === "Override…") await page.getByText("500 of 700 used").waitFor();
+    }
+  });
+
+  it("revokes a new token with the same name only after a second confirmation", async (context) => {
+    const { client, openOperations } = await start(context);
+    await client.createToken("shop", { read: [""] });
+    const dialog = await openDialog(await openOperations(), "Revoke shop");
+    await client.revokeToken("shop");
+    await client.createToken("shop", { read: [""] });
+    await expectOneRefusal(dialog, /A new token.* UTC\./, async () => (await client.tokens()).tokens.length > 0);
   });
 });
 

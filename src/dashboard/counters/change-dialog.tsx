@@ -3,6 +3,8 @@ import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";
 import type { Changed } from "../../client/index.ts";
 import { formatInteger, formatTimestamp } from "../format.ts";
+import { type Owner, useStaleGuard } from "../operations/stale-guard.tsx";
+import { isStored } from "../subjects/stored.ts";
 import { type Before, type Edit, type Guard, parseChange, previewChange } from "./change.ts";
 import { type ChangeFlow, useChange } from "./use-change.ts";
 
@@ -16,6 +18,8 @@ const TEXTS = {
 interface ChangeDialogProps {
   readonly counterKey: string;
   readonly kind: Edit["kind"];
+  /** The subject whose name is part of the key, if the page knows one. */
+  readonly subject: string | undefined;
   /** The strongest guard that the token allows. */
   readonly guard: Guard;
   /** Shown if the user may expect the change to affect another counter. */
@@ -24,13 +28,27 @@ interface ChangeDialogProps {
   readonly onClose: (outcome: string | undefined) => void;
 }
 
-export function ChangeDialog({ counterKey, kind, guard, caution, onClose }: ChangeDialogProps): VNode {
+/** Only Add and Set create a counter. The cluster itself refuses a change of a counter that another change has altered. */
+function findOwner({ counterKey, kind, subject }: ChangeDialogProps): Owner | undefined {
+  if (kind !== "add" && kind !== "set") return undefined;
+  return {
+    kind: subject === undefined ? "counter" : "subject",
+    showsData: false,
+    isStored: async (client, options) =>
+      (await client.get(counterKey, options)) !== undefined ||
+      (subject !== undefined && (await isStored(client, subject, options))),
+  };
+}
+
+export function ChangeDialog(props: ChangeDialogProps): VNode {
+  const { counterKey, kind, guard, caution, onClose } = props;
   const { title, label, initial } = TEXTS[kind];
   const dialog = useRef<HTMLDialogElement>(null);
   const [text, setText] = useState<string>(initial);
   const [isForced, setForced] = useState(false);
   const [withoutHolds, setWithoutHolds] = useState<boolean>();
   const flow = useChange(counterKey, (result) => dialog.current?.close(describeOutcome(kind, result)));
+  const stale = useStaleGuard({ owner: findOwner(props) });
   useLayoutEffect(() => dialog.current?.showModal(), []);
   const { before, isBusy, unresolved } = flow;
   const parsed = before && parseChange(kind, text, { before, guard, nowMs: Date.now(), withoutHolds });
@@ -40,9 +58,10 @@ export function ChangeDialog({ counterKey, kind, guard, caution, onClose }: Chan
   const onSubmit = (event: Event): void => {
     event.preventDefault();
     if (isBusy) return;
+    const fields = new FormData(event.currentTarget as HTMLFormElement);
     if (unresolved !== undefined) flow.retry();
     else if (before === undefined) flow.load();
-    else if (change !== undefined) flow.send(change, usedGuard);
+    else if (change !== undefined) flow.send(change, usedGuard, () => stale.check(fields));
   };
   const abandoned = isSent ? "Your change may or may not have been applied. Check the counter." : undefined;
   return (
@@ -78,17 +97,8 @@ export function ChangeDialog({ counterKey, kind, guard, caution, onClose }: Chan
         {before !== undefined && <Preview change={change} before={before} guard={usedGuard} />}
         {label === undefined && typeof parsed === "string" && <p>{parsed}</p>}
         <div role="alert">{flow.message !== undefined && <p class="change-alert">{flow.message}</p>}</div>
-        {flow.hasConflicted && (
-          <label class="change-force">
-            <input
-              type="checkbox"
-              checked={isForced}
-              disabled={isSent}
-              onChange={() => setForced(!isForced)}
-            />
-            Apply even if the counter changes again. A busy counter needs this.
-          </label>
-        )}
+        {stale.remedy}
+        {flow.hasConflicted && <ForceChoice isForced={isForced} isLocked={isSent} onChoose={setForced} />}
         <Buttons
           kind={kind}
           flow={flow}
@@ -97,6 +107,21 @@ export function ChangeDialog({ counterKey, kind, guard, caution, onClose }: Chan
         />
       </form>
     </dialog>
+  );
+}
+
+interface ForceChoiceProps {
+  readonly isForced: boolean;
+  readonly isLocked: boolean;
+  readonly onChoose: (isForced: boolean) => void;
+}
+
+function ForceChoice({ isForced, isLocked, onChoose }: ForceChoiceProps): VNode {
+  return (
+    <label class="change-force">
+      <input type="checkbox" checked={isForced} disabled={isLocked} onChange={() => onChoose(!isForced)} />
+      Apply even if the counter changes again. A busy counter needs this.
+    </label>
   );
 }
 

@@ -237,6 +237,7 @@ function Actions({
           key={open.kind}
           counterKey={key}
           kind={open.kind}
+          subject={quota?.subject}
           guard={guard}
           caution={hasEnded ? CAUTIONS.ended : isPlain ? CAUTIONS.plain : ended && CAUTIONS.past}
           onClose={onClose}

@@ -36,7 +36,8 @@ interface Progress {
 
 export interface ChangeFlow extends Progress {
   load(): void;
-  send(change: Edit, guard: Guard): void;
+  /** @param check - rejects with a message for the user if the change must not be sent. */
+  send(change: Edit, guard: Guard, check: () => Promise<void>): void;
   retry(): void;
 }
 
@@ -48,8 +49,6 @@ const CONFLICTS: readonly (FailureCode | undefined)[] = ["REVISION_MISMATCH", "L
 const FINAL: typeof CONFLICTS = [...CONFLICTS, "COUNTER_NOT_FOUND", "COUNTER_OVERFLOW"];
 const CONFLICT =
   "The counter has changed, so your change was not applied. The preview now shows the new state.";
-const DELETED =
-  "The counter has been deleted or has expired, so your change was not applied. It would create the counter again.";
 const UNKNOWN = "No response arrived, so the change may or may not have been applied.";
 
 export function useChange(key: string, onDone: (result: Changed | undefined) => void): ChangeFlow {
@@ -82,26 +81,23 @@ export function useChange(key: string, onDone: (result: Changed | undefined) => 
       await load(CONFLICT);
     }
   };
-  // Without a guard, a change would bring back a deleted key, which may contain the name of an erased subject.
-  const runUnlessDeleted = async (attempt: Attempt): Promise<void> => {
+  const runChecked = (attempt: Attempt, check: () => Promise<void>): Promise<void> => {
     update({ isBusy: true, message: undefined });
-    try {
-      const counter = await writer.client().get(key, { timeoutMs: REQUEST_TIMEOUT_MS });
-      await (counter === undefined ? load(DELETED) : run(attempt));
-    } catch (error) {
-      update({ message: `Nothing was changed. ${describeError(error)}` });
-    }
+    return check().then(
+      () => run(attempt),
+      (error: unknown) => load(describeError(error)),
+    );
   };
   useLayoutEffect(() => void load(), []);
   const { before, unresolved } = progress;
   return {
     ...progress,
     load: () => void load(),
-    send: (change, guard) => {
+    send: (change, guard, check) => {
       if (before === undefined) return;
       const operations = changeOperations(change, before, guard);
       const attempt = { operations, idempotencyKey: randomKey(), firstSentMs: Date.now() };
-      void (guard === "none" && before.revision > 0 ? runUnlessDeleted(attempt) : run(attempt));
+      void runChecked(attempt, check);
     },
     retry: () => {
       if (unresolved === undefined) return;

@@ -1,6 +1,6 @@
 /** Turns the texts of the override form into a request. */
 
-import { type FieldName, fieldNames, mapFields } from "../../base/index.ts";
+import { type FieldName, fieldNames, mapFields, POLICY_FIELDS } from "../../base/index.ts";
 import type { OverridePatch, RaftallyClient, ReasonOptions, SubjectUsage } from "../../client/index.ts";
 import { parseInteger } from "../format.ts";
 
@@ -11,6 +11,17 @@ type OverrideTexts = Readonly<Record<FieldName<"override">, string>>;
 
 export function fillForm(override: SubjectUsage["override"]): OverrideTexts {
   return mapFields("override", (name) => `${override?.[name] ?? ""}`);
+}
+
+/** Says what an override has in the fields that a request changes. Without `texts`, the request removes the whole override. */
+export function describeOverwritten(
+  override: SubjectUsage["override"],
+  { stored, texts }: { readonly stored: OverrideTexts; readonly texts: OverrideTexts | undefined },
+): string {
+  const current = fillForm(override);
+  const names = NAMES.filter((name) => (texts ? texts[name] !== stored[name] : current[name] !== ""));
+  const values = names.map((name) => `${(POLICY_FIELDS[name].label ?? name).toLowerCase()} ${current[name] || "not set"}`);
+  return values.length > 0 ? `The override is now: ${values.join(", ")}.` : "The subject now has no override.";
 }
 
 /**

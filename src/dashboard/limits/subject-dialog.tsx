@@ -8,9 +8,10 @@ import { formatInteger, formatSubject, formatTimestamp, parseInteger } from "../
 import { Dialog } from "../operations/dialog.tsx";
 import { Field, readField, Select } from "../operations/field.tsx";
 import type { RequestCallbacks } from "../operations/request-form.tsx";
+import type { Basis } from "../operations/stale-guard.tsx";
 import { hasLimitData } from "../subjects/stored.ts";
 import { SubjectForm } from "../subjects/subject-form.tsx";
-import { fillForm, saveOverride } from "./override-form.ts";
+import { describeOverwritten, fillForm, saveOverride } from "./override-form.ts";
 import { type LimitUsage, sumOverage } from "./read-usage.ts";
 import { WriteOff } from "./write-off.tsx";
 
@@ -53,6 +54,22 @@ interface DialogProps extends RequestCallbacks {
   readonly onDone: (outcome: string) => void;
 }
 
+const readTexts = (fields: FormData) => mapFields("override", (name) => readField(fields, name));
+
+/** A reset overwrites only the usage, which changes all the time. */
+function overrideBasis(
+  { target: { policy, subject }, change, usage }: Pick<DialogProps, "target" | "change" | "usage">,
+  stored: ReturnType<typeof fillForm>,
+): Basis<LimitUsage> | undefined {
+  if (change === "reset") return undefined;
+  return {
+    shown: usage,
+    read: ({ policies }, options) => policies.subject(policy, subject, options),
+    describe: ({ override }, fields) =>
+      describeOverwritten(override, { stored, texts: change === "override" ? readTexts(fields) : undefined }),
+  };
+}
+
 export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: DialogProps): VNode {
   const { writer } = useServices();
   const { policy, subject, rule } = target;
@@ -64,7 +81,7 @@ export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: D
   const inherited = { ...rule, ...usage.fromPlan };
   const send = async (fields: FormData): Promise<void> => {
     const { policies } = writer.client();
-    const texts = mapFields("override", (name) => readField(fields, name));
+    const texts = readTexts(fields);
     const options = readReason(fields);
     if (change === "override") await saveOverride(writer.client(), target, { stored, texts }, options);
     else if (change === "remove") await policies.deleteOverride(policy, subject, options);
@@ -84,6 +101,7 @@ export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: D
       <SubjectForm
         subject={subject}
         showsData={hasLimitData(usage)}
+        basis={overrideBasis({ target, change, usage }, stored)}
         send={send}
         action={action}
         tone={change === "override" ? "primary" : "danger"}
@@ -91,22 +109,10 @@ export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: D
         {...callbacks}
       >
         <p>{effect}</p>
-        {blockedUntil !== undefined && (
-          <p class="change-caution">
-            The subject is blocked until {formatTimestamp(blockedUntil)}.{" "}
-            {change === "reset"
-              ? "The reset lifts this block."
-              : "Changing the override does not lift this block, but Reset does."}
-          </p>
-        )}
-        {change !== "reset" && (
-          <WriteOff {...{ policy, usage }} max={max ? (parseInteger(max) ?? usage.limit) : inherited.max} />
-        )}
-        {change === "reset" && sumOverage(usage) > 0n && (
-          <p class="change-caution">
-            The overage of {formatInteger(sumOverage(usage))} stays due. To waive it, grant credit.
-          </p>
-        )}
+        <Cautions
+          {...{ policy, usage, change }}
+          max={max ? (parseInteger(max) ?? usage.limit) : inherited.max}
+        />
         {change === "override" &&
           fieldNames("override").map((name) => (
             <OverrideField
@@ -120,6 +126,31 @@ export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: D
         <ReasonField />
       </SubjectForm>
     </Dialog>
+  );
+}
+
+function Cautions({
+  change,
+  ...limit
+}: ComponentProps<typeof WriteOff> & Pick<DialogProps, "change">): VNode {
+  const { usage } = limit;
+  return (
+    <>
+      {usage.blockedUntil !== undefined && (
+        <p class="change-caution">
+          The subject is blocked until {formatTimestamp(usage.blockedUntil)}.{" "}
+          {change === "reset"
+            ? "The reset lifts this block."
+            : "Changing the override does not lift this block, but Reset does."}
+        </p>
+      )}
+      {change !== "reset" && <WriteOff {...limit} />}
+      {change === "reset" && sumOverage(usage) > 0n && (
+        <p class="change-caution">
+          The overage of {formatInteger(sumOverage(usage))} stays due. To waive it, grant credit.
+        </p>
+      )}
+    </>
   );
 }
 

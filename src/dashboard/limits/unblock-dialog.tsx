@@ -5,7 +5,8 @@ import { useServices } from "../app/services.ts";
 import { ReasonField, readReason } from "../changes/reason-field.tsx";
 import { formatSubject, formatTimestamp } from "../format.ts";
 import { Dialog } from "../operations/dialog.tsx";
-import { type RequestCallbacks, RequestForm } from "../operations/request-form.tsx";
+import type { RequestCallbacks } from "../operations/request-form.tsx";
+import { SubjectForm } from "../subjects/subject-form.tsx";
 import { isBlocked, isBlockedByOverride, readUsage } from "./read-usage.ts";
 import type { Target } from "./subject-dialog.tsx";
 import { useLimits } from "./use-limits.ts";
@@ -23,7 +24,9 @@ export function UnblockDialog({ target, onDone, ...callbacks }: UnblockProps): V
   const { data: usage } = read;
   return (
     <Dialog title={`Unblock ${formatSubject(subject)} in ${policy}`} onClose={callbacks.onClose}>
-      <RequestForm
+      <SubjectForm
+        subject={subject}
+        showsData
         send={async (fields) => onDone(await unblock(writer.client(), target, readReason(fields)))}
         action="Unblock"
         tone="primary"
@@ -49,7 +52,7 @@ export function UnblockDialog({ target, onDone, ...callbacks }: UnblockProps): V
           </p>
         )}
         <ReasonField />
-      </RequestForm>
+      </SubjectForm>
     </Dialog>
   );
 }
@@ -62,7 +65,6 @@ async function unblock(
 ): Promise<string> {
   const name = formatSubject(subject);
   let usage = await policies.subject(policy, subject);
-  // The subject may have been erased meanwhile, and a change would store its name again.
   if (!isBlocked(usage)) return `${name} was not blocked any more.`;
   if (isBlockedByOverride(usage)) {
     await policies.updateOverride(policy, subject, { max: null }, options);

@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";
 import { OutcomeUnknown, Unavailable } from "../../client/index.ts";
 import { describeError } from "../counters/use-read.ts";
+import { type Guarded, useStaleGuard } from "./stale-guard.tsx";
 
 export interface RequestCallbacks {
   /** Called after the request, even if it failed, because it may still have taken effect. */
@@ -10,8 +11,9 @@ export interface RequestCallbacks {
   readonly onClose: () => void;
 }
 
-interface RequestFormProps
-  extends Pick<RequestCallbacks, "onClose">,
+export interface RequestFormProps<State>
+  extends Guarded<State>,
+    Pick<RequestCallbacks, "onClose">,
     Partial<Pick<RequestCallbacks, "onSettled">> {
   readonly send: (fields: FormData) => Promise<void>;
   readonly action: string;
@@ -19,13 +21,12 @@ interface RequestFormProps
   /** Shown if the request may or may not have taken effect. */
   readonly ifUnknown: string;
   readonly isDisabled?: boolean;
-  /** Shown below the error message. */
-  readonly remedy?: ComponentChildren;
   readonly children: ComponentChildren;
 }
 
-export function RequestForm(props: RequestFormProps): VNode {
+export function RequestForm<State>(props: RequestFormProps<State>): VNode {
   const { send, action, tone, ifUnknown, isDisabled, onSettled, onClose, children } = props;
+  const guard = useStaleGuard(props);
   const [isBusy, setBusy] = useState(false);
   const [problem, setProblem] = useState<string | undefined>(undefined);
   const [mayHaveApplied, setMayHaveApplied] = useState(false);
@@ -36,7 +37,9 @@ export function RequestForm(props: RequestFormProps): VNode {
     setProblem(undefined);
     const form = event.currentTarget as HTMLFormElement;
     try {
-      await send(new FormData(form));
+      const fields = new FormData(form);
+      await guard.check(fields);
+      await send(fields);
       // The user may have left the view with the browser's Back button, and opened another dialog.
       if (form.isConnected) onClose();
     } catch (error) {
@@ -54,7 +57,7 @@ export function RequestForm(props: RequestFormProps): VNode {
           {problem}
         </p>
       )}
-      {props.remedy}
+      {guard.remedy}
       <div class="ops-buttons">
         <p class="faint small" aria-live="polite">
           {isBusy && "Waiting for the cluster. The request cannot be cancelled."}

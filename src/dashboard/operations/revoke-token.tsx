@@ -1,15 +1,34 @@
 import type { VNode } from "preact";
+import type { TokenView } from "../../client/index.ts";
 import { useAccess, useServices } from "../app/services.ts";
 import { ReasonField, readReason } from "../changes/reason-field.tsx";
+import { formatTimestamp } from "../format.ts";
 import { Dialog } from "./dialog.tsx";
 import { type RequestCallbacks, RequestForm } from "./request-form.tsx";
+import type { Basis } from "./stale-guard.tsx";
 
 interface RevokeProps extends RequestCallbacks {
-  readonly name: string;
+  readonly token: TokenView;
   readonly onRevoked: (name: string) => void;
 }
 
-export function RevokeToken({ name, onRevoked, ...callbacks }: RevokeProps): VNode {
+/** A rotation revokes a token, and creates another with the same name. */
+function tokenBasis(shown: TokenView): Basis<TokenView | undefined> {
+  return {
+    shown,
+    read: async (client, options) =>
+      (await client.tokens(options)).tokens.find(({ name }) => name === shown.name),
+    describe(token) {
+      if (token === undefined) return "The token has been revoked.";
+      return token.created === shown.created
+        ? "The token exists."
+        : `A new token with this name was created at ${formatTimestamp(token.created)}.`;
+    },
+  };
+}
+
+export function RevokeToken({ token, onRevoked, ...callbacks }: RevokeProps): VNode {
+  const { name } = token;
   const { writer, access } = useServices();
   const { caller } = useAccess();
   const send = async (fields: FormData): Promise<void> => {
@@ -20,6 +39,7 @@ export function RevokeToken({ name, onRevoked, ...callbacks }: RevokeProps): VNo
   return (
     <Dialog title={`Revoke the token ${name}?`} onClose={callbacks.onClose}>
       <RequestForm
+        basis={tokenBasis(token)}
         send={send}
         action="Revoke"
         tone="danger"

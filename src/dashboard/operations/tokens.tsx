@@ -25,7 +25,7 @@ export function TokensCard({ onChanged }: { readonly onChanged: () => void }): V
   });
   const [isCreating, setCreating] = useState(false);
   const created = useNewTokens();
-  const [revoking, setRevoking] = useState<string | undefined>(undefined);
+  const [revoking, setRevoking] = useState<TokenView | undefined>(undefined);
   const [revoked, setRevoked] = useState<string | undefined>(undefined);
   const createButton = useRef<HTMLButtonElement>(null);
   const { data: value, atMs, reload } = polled;
@@ -70,7 +70,7 @@ export function TokensCard({ onChanged }: { readonly onChanged: () => void }): V
       )}
       {revoking !== undefined && (
         <RevokeToken
-          name={revoking}
+          token={revoking}
           onRevoked={onRevoked}
           onSettled={onSettled}
           onClose={() => setRevoking(undefined)}
@@ -83,7 +83,7 @@ export function TokensCard({ onChanged }: { readonly onChanged: () => void }): V
 interface TableProps {
   readonly tokens: readonly TokenView[];
   readonly nowMs: number;
-  readonly onRevoke: (name: string) => void;
+  readonly onRevoke: (token: TokenView) => void;
 }
 
 function TokenTable({ tokens, nowMs, onRevoke }: TableProps): VNode {
@@ -143,7 +143,7 @@ function TokenRow({
           class="button small danger"
           type="button"
           aria-label={`Revoke ${name}`}
-          onClick={() => onRevoke(name)}
+          onClick={() => onRevoke(token)}
         >
           Revoke
         </button>

@@ -6,12 +6,13 @@ import { limitsAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
 import { useServices } from "../app/services.ts";
 import { ReasonField, readReason } from "../changes/reason-field.tsx";
-import { formatInteger, formatSubject } from "../format.ts";
+import { formatInteger, formatSubject, formatTimestamp } from "../format.ts";
 import { useLimits } from "../limits/use-limits.ts";
 import { WriteOff } from "../limits/write-off.tsx";
 import { Dialog } from "../operations/dialog.tsx";
 import { Select } from "../operations/field.tsx";
 import type { RequestCallbacks } from "../operations/request-form.tsx";
+import type { Basis } from "../operations/stale-guard.tsx";
 import { describeOverride, describeRefusal, type PlanChange, resolveLimit } from "./plan-effects.ts";
 import { hasCurrentData } from "./stored.ts";
 import { SubjectForm } from "./subject-form.tsx";
@@ -25,6 +26,18 @@ const FORM = {
   tone: "primary",
   ifUnknown: "The cluster did not confirm the change. It is safe to send this form again.",
 } as const;
+
+function planBasis(shown: Subject): Basis<Subject> {
+  return {
+    shown,
+    read: ({ subjects }, options) => subjects.get(shown.subject, { ...options, limits: false }),
+    describe({ plan, next }) {
+      const name = (one: string | undefined): string => (one ? `the plan ${one}` : "no plan");
+      const scheduled = next ? `, and ${name(next.plan)} from ${formatTimestamp(next.from)}` : "";
+      return `The subject now has ${name(plan)}${scheduled}.`;
+    },
+  };
+}
 
 export function PlanDialog({ of, onDone, ...callbacks }: DialogProps): VNode {
   const { subject, plan = "", next } = of;
@@ -58,6 +71,7 @@ export function PlanDialog({ of, onDone, ...callbacks }: DialogProps): VNode {
       <SubjectForm
         subject={subject}
         showsData={hasCurrentData(of)}
+        basis={planBasis(of)}
         send={send}
         action="Change"
         {...FORM}
