@@ -275,6 +275,24 @@ it("explains an outage on each card in one sentence, without the client's attemp
   }
 });
 
+it("links the doctor's advice to a running node, and shows no result once every node is down", {
+  timeout: 300_000,
+}, async (context) => {
+  await stage.begin(context);
+  const nodes = await startHiddenNodes({ size: 3, advertised: "own", writes: "redirect" });
+  const [home, ...others] = nodes;
+  const { page } = await stage.open(`${home?.url}/operations`);
+  const doctor = page.locator("#doctor-card");
+  await doctor.locator(".ops-result", { hasText: "Asked 3 nodes" }).waitFor();
+  home?.process.child.kill("SIGKILL");
+  const link = doctor.getByRole("link", { name: /^Manual/ }).first();
+  const readOrigin = () => link.evaluate((one: HTMLAnchorElement) => one.origin);
+  await expect.poll(readOrigin).toBeOneOf(others.map(({ url }) => url));
+  for (const node of others) node.process.child.kill("SIGKILL");
+  await doctor.getByRole("alert").waitFor({ timeout: 60_000 });
+  expect(await doctor.locator(".ops-result").count()).toBe(0);
+});
+
 it("judges the backups of a node that shows the past by that node's clock", {
   timeout: 300_000,
 }, async (context) => {

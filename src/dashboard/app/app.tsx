@@ -4,6 +4,7 @@ import { visible } from "../../base/index.ts";
 import { saveInTab } from "../live/tab-storage.ts";
 import { Footer } from "./footer.tsx";
 import { Header } from "./header.tsx";
+import { ManualLink } from "./manual-link.tsx";
 import { PastCard } from "./past.tsx";
 import { PauseCard } from "./pause.tsx";
 import { useAnonymousFrom, usePermissions } from "./permissions.ts";
@@ -62,7 +63,7 @@ export function App(): VNode {
           {state === "open" && isExposed && (
             <p class="access-note" role="note">
               Anyone who can reach this cluster can change every counter.{" "}
-              <a href="./docs/security">Require a token</a>
+              <ManualLink path="/docs/security">Require a token</ManualLink>
             </p>
           )}
           {!seesNodes && readsCounters && (

@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { sleep } from "../../client/doctor/index.ts";
+import { ManualLink } from "./manual-link.tsx";
 import { useAccess, useCluster, useServices } from "./services.ts";
 
 const POLL_MS = 2_000;
@@ -17,7 +18,7 @@ export function PauseCard(): VNode | null {
         It was restored or recovered, and may lack its latest writes
         {restoredFrom !== undefined && `, from ${restoredFrom} on`}. It serves only the operator token, and
         sends no webhook, until the operator has{" "}
-        <a href="./docs/operations/backups#repair-and-resume">repaired it</a> and runs{" "}
+        <ManualLink path="/docs/operations/backups#repair-and-resume">repaired it</ManualLink> and runs{" "}
         <code>raftally resume</code>.
       </p>
     </div>

@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { formatChangeRecord, visible } from "../../base/index.ts";
 import { Card } from "../app/card.tsx";
+import { ManualLink } from "../app/manual-link.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { Table } from "../app/table.tsx";
 import { usePages } from "../counters/use-pages.tsx";
@@ -24,7 +25,7 @@ export function ChangesCard({ subject, revision }: ChangesProps): VNode {
       <ReadStatus {...read} />
       {read.data?.changes.length === 0 && (
         <p class="faint">
-          There are no <a href="./docs/how-to/changes">changes</a> that you may see
+          There are no <ManualLink path="/docs/how-to/changes">changes</ManualLink> that you may see
           {read.data.cursor && " on this page"}.
         </p>
       )}

@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { Card } from "../app/card.tsx";
+import { ManualLink } from "../app/manual-link.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { Link } from "../app/router.tsx";
 import { Table } from "../app/table.tsx";
@@ -19,7 +20,7 @@ export function PlansCard(): VNode {
       <ReadStatus {...read} />
       {read.data?.length === 0 && (
         <p class="faint">
-          There are no <a href="./docs/how-to/paid-api">plans</a> that you may see.
+          There are no <ManualLink path="/docs/how-to/paid-api">plans</ManualLink> that you may see.
         </p>
       )}
       <Table

@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import type { LimitActivity, Policy } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
+import { ManualLink } from "../app/manual-link.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { limitsAddress } from "../app/route.ts";
 import { Link } from "../app/router.tsx";
@@ -124,9 +125,10 @@ function FirstPolicy(): VNode {
   return (
     <>
       <p>
-        There are no policies yet. A policy is a named <a href="./docs/how-to/rate-limits">rate limit</a> or{" "}
-        <a href="./docs/how-to/quotas">quota</a> that applies to each subject separately, such as each
-        customer or IP address. Create a policy, and then check each call against it:
+        There are no policies yet. A policy is a named{" "}
+        <ManualLink path="/docs/how-to/rate-limits">rate limit</ManualLink> or{" "}
+        <ManualLink path="/docs/how-to/quotas">quota</ManualLink> that applies to each subject separately,
+        such as each customer or IP address. Create a policy, and then check each call against it:
       </p>
       <Code tool="curl" snippet={{ code: `${put}\n${check}` }} />
     </>

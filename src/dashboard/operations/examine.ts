@@ -47,6 +47,8 @@ export function useExamination(managesTokens: boolean): Polled<Examination> {
     read: (signal) => examine(services, managesTokens, signal),
     intervalMs: EXAMINE_MS,
     pauseMs: () => PAUSE_MS,
+    // The last result would keep saying "No problems found" while every node is down.
+    onError: () => ({ keepsData: false, retryMs: undefined }),
     startsWhileHidden: true,
   });
   const state = useCluster(

@@ -2,6 +2,7 @@ import type { VNode } from "preact";
 import { countOf, visible } from "../../base/index.ts";
 import { type Finding, sectionPath } from "../../client/doctor/index.ts";
 import { Card } from "../app/card.tsx";
+import { ManualLink } from "../app/manual-link.tsx";
 import type { Polled } from "../app/use-poll.ts";
 import { formatList, formatTime } from "../format.ts";
 import type { Tone } from "../model/view.ts";
@@ -103,9 +104,9 @@ function FindingItem({ finding }: { readonly finding: Finding }): VNode {
       <p>{visible(what)}</p>
       <p>
         <strong>What to do:</strong> {visible(todo)} {command && <code>{visible(command)}</code>}{" "}
-        <a href={`.${sectionPath(section)}`} target="_blank" rel="noopener">
+        <ManualLink path={sectionPath(section)} target="_blank">
           Manual: {section}
-        </a>
+        </ManualLink>
       </p>
     </li>
   );

@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { formatTimeSpan, visible } from "../../base/index.ts";
 import { Card } from "../app/card.tsx";
+import { ManualLink } from "../app/manual-link.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { Table } from "../app/table.tsx";
 import { formatTimestamp } from "../format.ts";
@@ -13,7 +14,7 @@ export function WebhooksCard(): VNode {
       <ReadStatus {...read} />
       {read.data?.length === 0 && (
         <p class="faint">
-          There are no <a href="./docs/how-to/webhooks">webhooks</a>.
+          There are no <ManualLink path="/docs/how-to/webhooks">webhooks</ManualLink>.
         </p>
       )}
       <Table

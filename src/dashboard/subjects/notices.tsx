@@ -3,6 +3,7 @@ import { useRef } from "preact/hooks";
 import { formatNotice, PAGE_MAX } from "../../base/index.ts";
 import type { Notice } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
+import { ManualLink } from "../app/manual-link.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
 import { Table } from "../app/table.tsx";
 import { formatInteger, formatTimestamp } from "../format.ts";
@@ -37,7 +38,8 @@ export function NoticesCard(): VNode {
       <ReadStatus {...read} />
       {read.data?.length === 0 && (
         <p class="faint">
-          There are no <a href="./docs/how-to/quotas#notify-at-80">notices</a> that you may see.
+          There are no <ManualLink path="/docs/how-to/quotas#notify-at-80">notices</ManualLink> that you may
+          see.
         </p>
       )}
       <Table

@@ -1,6 +1,7 @@
 /** A subject's periods and grants in one policy. */
 
 import type { VNode } from "preact";
+import { ManualLink } from "../app/manual-link.tsx";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { PAGE_MAX, visible } from "../../base/index.ts";
 import type { Grant, PeriodUnit, SubjectLimit, UsageRow } from "../../client/index.ts";
@@ -185,7 +186,7 @@ function AboveLimit({ row: { key, aboveLimit } }: { readonly row: UsageRow }): V
     <p class="change-caution">
       After a change of limit or of plan, the included usage of <bdi>{visible(key)}</bdi> is{" "}
       {formatInteger(aboveLimit)} above its limit. If the higher limit was a mistake,{" "}
-      <a href="./docs/how-to/support#undo-a-mistaken-plan">rebill the period</a>.
+      <ManualLink path="/docs/how-to/support#undo-a-mistaken-plan">rebill the period</ManualLink>.
     </p>
   );
 }
