@@ -224,6 +224,44 @@ describe("Grant credit", () => {
   });
 });
 
+describe("a dialog that offers only what can succeed", () => {
+  it("offers Bill again for this month's spent grant, but not for last month's", async (context) => {
+    const { node, client, open } = await start(context);
+    for (const month of ["march", "april"]) {
+      if (month === "april") await node.advance("31d");
+      await client.grants.put("images", "acme", month, { amount: 5 });
+      await client.limit({ policy: "images", subject: "acme", cost: 15 });
+    }
+    const page = await open(ACME_PAGE);
+    const grants = page.getByRole("table", { name: "Grants of images" });
+    await expectText(grants.locator("td[data-label=Action]"), ["Bill again…", ""]);
+    await expectText(grants.locator("tbody th"), ["april", "march"]);
+  });
+
+  it("does not preview a decrement of a policy's period", async (context) => {
+    const page = await (await start(context)).open("/counters?key=tokens:acme:2030-03");
+    await page.getByRole("link", { name: "Grant credit" }).waitFor();
+    const dialog = await beginChange(page, "Add", "-5");
+    expect(await awaitText(dialog.locator(".one-error"))).toBeMessage("decrement of a period");
+    expect(await button(dialog, "Add").isDisabled()).toBe(true);
+    expect(await dialog.locator(".change-new").count()).toBe(0);
+  });
+
+  it("says that a blocked subject stays refused after a grant", async (context) => {
+    const { client, open } = await start(context);
+    await client.policies.put("api", { max: 1, window: "1m", blockFor: "1h" });
+    await client.limit({ policy: "api", subject: "acme" });
+    await client.limit({ policy: "api", subject: "acme" });
+    await client.policies.override("tokens", "acme", { max: 0 });
+    const dialog = await openDialog(await open(ACME_PAGE), "Grant credit…", { Amount: "5" });
+    const [timed, override] = await dialog.locator(".change-caution").allTextContents();
+    expect(timed).toMatch(/ api .* 2030-03-21 10:3\d:\d\d UTC\.$/);
+    expect(override).toBeMessage("grant despite an override of 0", "tokens");
+    await submitAndClose(dialog);
+    expect((await client.limit(ACME)).allowed).toBe(false);
+  });
+});
+
 describe("Change plan", () => {
   it("warns that the next call will be refused, and of an override that keeps the old limit", async (context) => {
     const { client, open } = await start(context);

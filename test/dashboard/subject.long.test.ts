@@ -273,19 +273,13 @@ it(
     ]);
     await expectRows(page, "Grants", [
       [ANY, "voided", "5,000,000", "100", "0", ANY, ANY, "Bill again…"],
-      ["order-7", "spent", "5,000", "5,000", "0", ANY, ANY, "Bill again…"],
+      ["order-7", "spent", "5,000", "5,000", "0", ANY, ANY, ""],
     ]);
     await client.policies.update("tokens", { maxOverage: 20_000 });
     await expectTexts(page, ".limits-left", [ANY, ANY, "20,000 left"]);
     await expectTexts(page, ".limits-used[data-part=overage]", ["0 of 20,000 overage used"]);
 
-    await page.getByRole("button", { name: "Bill again…" }).last().click();
-    await page.getByRole("dialog").getByRole("alert").waitFor();
-    expect(await page.getByRole("dialog").getByRole("button", { name: "Bill again" }).isDisabled()).toBe(
-      true,
-    );
-    await page.getByRole("button", { name: "Cancel" }).click();
-    await page.getByRole("button", { name: "Bill again…" }).first().click();
+    await page.getByRole("button", { name: "Bill again…" }).click();
     await expectTexts(page, "dialog dd", ["5,000,000", "0", "5,000,000", "100", "100"]);
     expect(await violations(page)).toEqual([]);
     await page.getByRole("dialog").getByRole("button", { name: "Bill again" }).click();

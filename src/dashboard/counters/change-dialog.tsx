@@ -20,6 +20,8 @@ interface ChangeDialogProps {
   readonly kind: Edit["kind"];
   /** The subject whose name is part of the key, if the page knows one. */
   readonly subject: string | undefined;
+  /** Whether the counter is a policy's period. */
+  readonly isUsage: boolean;
   /** The strongest guard that the token allows. */
   readonly guard: Guard;
   /** Shown if the user may expect the change to affect another counter. */
@@ -41,7 +43,7 @@ function findOwner({ counterKey, kind, subject }: ChangeDialogProps): Owner | un
 }
 
 export function ChangeDialog(props: ChangeDialogProps): VNode {
-  const { counterKey, kind, guard, caution, onClose } = props;
+  const { counterKey, kind, isUsage, guard, caution, onClose } = props;
   const { title, label, initial } = TEXTS[kind];
   const dialog = useRef<HTMLDialogElement>(null);
   const [text, setText] = useState<string>(initial);
@@ -51,7 +53,8 @@ export function ChangeDialog(props: ChangeDialogProps): VNode {
   const stale = useStaleGuard({ owner: findOwner(props) });
   useLayoutEffect(() => dialog.current?.showModal(), []);
   const { before, isBusy, unresolved } = flow;
-  const parsed = before && parseChange(kind, text, { before, guard, nowMs: Date.now(), withoutHolds });
+  const parsed =
+    before && parseChange(kind, text, { before, guard, nowMs: Date.now(), withoutHolds, isUsage });
   const change = typeof parsed === "object" ? parsed : undefined;
   const isSent = unresolved !== undefined || (isBusy === true && before !== undefined);
   const usedGuard = isForced ? "none" : guard;

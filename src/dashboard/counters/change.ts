@@ -26,16 +26,20 @@ export type Guard = "revision" | "value" | "none";
 
 const TIMESTAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/;
 
+interface ChangeContext {
+  readonly before: Before;
+  readonly guard: Guard;
+  readonly nowMs: number;
+  readonly withoutHolds?: boolean | undefined;
+  /** Whether the counter is a policy's period. */
+  readonly isUsage?: boolean;
+}
+
 /** Returns the change, or a message that says what is wrong with the text. */
 export function parseChange(
   kind: Edit["kind"],
   input: string,
-  {
-    before,
-    guard,
-    nowMs,
-    withoutHolds,
-  }: { before: Before; guard: Guard; nowMs: number; withoutHolds?: boolean | undefined },
+  { before, guard, nowMs, withoutHolds, isUsage }: ChangeContext,
 ): Edit | string {
   const text = kind === "expire" ? normalizeExpiry(input.trim()) : input.trim();
   if (before.revision === 0 && (kind === "delete" || kind === "expire")) return "The counter does not exist.";
@@ -48,6 +52,7 @@ export function parseChange(
     return "Choose how the value treats the holds.";
   if (kind === "set") return { kind, value: number, withoutHolds };
   if (number === 0n) return "Enter an amount other than 0.";
+  if (isUsage && number < 0n) return "A policy's period cannot be lowered here. Record a refund, or grant credit.";
   if (guard === "none" && (number < 1n || number > INCREMENT_MAX))
     return `You may add only 1 to ${INCREMENT_MAX}.`;
   return isInt64(before.value + number)

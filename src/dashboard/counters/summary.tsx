@@ -238,6 +238,7 @@ function Actions({
           counterKey={key}
           kind={open.kind}
           subject={quota?.subject}
+          isUsage={owner !== undefined}
           guard={guard}
           caution={hasEnded ? CAUTIONS.ended : isPlain ? CAUTIONS.plain : ended && CAUTIONS.past}
           onClose={onClose}

@@ -10,9 +10,9 @@ import { ReasonField, readReason } from "../changes/reason-field.tsx";
 import { Figures } from "../counters/figures.tsx";
 import { useRead } from "../counters/use-read.ts";
 import { EXPIRY_HINT, parseOptionalExpiry } from "../expiry.ts";
-import { formatInteger, formatSubject, parseInteger } from "../format.ts";
+import { formatInteger, formatSubject, formatTimestamp, parseInteger } from "../format.ts";
 import { parseAmount } from "../limits/override-form.ts";
-import { sumOverage } from "../limits/read-usage.ts";
+import { isBlocked, sumOverage } from "../limits/read-usage.ts";
 import { POLL_MS, useLimits } from "../limits/use-limits.ts";
 import { loadFromTab, saveInTab } from "../live/tab-storage.ts";
 import { randomKey } from "../live/writer.ts";
@@ -97,6 +97,7 @@ export function GrantDialog({ of, quotas, onDone, ...callbacks }: GrantProps): V
     <Dialog title={`Grant credit to ${formatSubject(subject)}`} onClose={callbacks.onClose}>
       <SubjectForm action="Grant" tone="primary" ifUnknown={IF_UNKNOWN} {...form}>
         <p>Credit pays for usage beyond the limit, starting with the running period's overage.</p>
+        <Blocks limits={of.limits} />
         {unconfirmed && (
           <p class="change-caution">This grant was not confirmed. Sending it again grants only once.</p>
         )}
@@ -118,6 +119,19 @@ export function GrantDialog({ of, quotas, onDone, ...callbacks }: GrantProps): V
         <ReasonField />
       </SubjectForm>
     </Dialog>
+  );
+}
+
+function Blocks({ limits }: Pick<Subject, "limits">): VNode {
+  return (
+    <>
+      {limits.filter(isBlocked).map(({ policy, blockedUntil }) => (
+        <p class="change-caution" key={policy}>
+          Credit lifts no block. Calls in {policy} stay refused until{" "}
+          {blockedUntil ? formatTimestamp(blockedUntil) : "the override of 0 is removed"}.
+        </p>
+      ))}
+    </>
   );
 }
 

@@ -1,12 +1,12 @@
 /** A subject's periods and grants in one policy. */
 
 import type { VNode } from "preact";
-import { ManualLink } from "../app/manual-link.tsx";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { PAGE_MAX, visible } from "../../base/index.ts";
 import type { Grant, PeriodUnit, SubjectLimit, UsageRow } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { CsvButton } from "../app/csv-button.tsx";
+import { ManualLink } from "../app/manual-link.tsx";
 import { usePermissions } from "../app/permissions.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { useServices } from "../app/services.ts";
@@ -19,6 +19,7 @@ import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
 import { Breakdown } from "./breakdown.tsx";
 import { VoidDialog, type VoidProps } from "./grant-dialogs.tsx";
 import { RebillDialog } from "./rebill-dialog.tsx";
+import { useRebillable } from "./rebillable.ts";
 import { readStatementLines } from "./statement-csv.ts";
 
 /** The numbers of past periods that the card offers. The largest fits one page. */
@@ -52,8 +53,9 @@ export function QuotaCard({
   useLayoutEffect(refresh, [limit.grants.length, revision]);
   // The subject is polled more often than its list of grants.
   const shown = [...limit.grants, ...(grants.data ?? [])].find(({ id }) => id === voiding);
-  const voidButton = ({ id, state, used }: Grant) =>
-    (state === "live" || used > 0n) && (
+  const rebillable = useRebillable(limit, mayChange ? grants.data : undefined);
+  const voidButton = ({ id, state }: Grant) =>
+    (state === "live" || rebillable.includes(id)) && (
       <button class="button small" type="button" aria-haspopup="dialog" onClick={() => setVoiding(id)}>
         {state === "live" ? "Void…" : "Bill again…"}
       </button>
