@@ -1,8 +1,8 @@
 /** The changes that a user can make to a counter: their input, their preview, and the operations that apply them. */
 
-import { durationMs, INCREMENT_MAX, isAmbiguousDuration } from "../../base/index.ts";
+import { INCREMENT_MAX } from "../../base/index.ts";
 import type { Counter, ExpireOperation, Operation } from "../../client/index.ts";
-import { EXPIRY_HINT, findDateProblem, normalizeExpiry } from "../expiry.ts";
+import { expiryMs, findExpiryProblem, normalizeExpiry, TIMESTAMP } from "../expiry.ts";
 import { formatInteger, formatTimestamp, parseInteger } from "../format.ts";
 
 export type Edit =
@@ -23,8 +23,6 @@ export interface Before extends Counter {
  * `write` permission. With `count`, limits can check the value instead. The `increment` permission allows no condition.
  */
 export type Guard = "revision" | "value" | "none";
-
-const TIMESTAMP = /^\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/;
 
 interface ChangeContext {
   readonly before: Before;
@@ -52,7 +50,8 @@ export function parseChange(
     return "Choose how the value treats the holds.";
   if (kind === "set") return { kind, value: number, withoutHolds };
   if (number === 0n) return "Enter an amount other than 0.";
-  if (isUsage && number < 0n) return "A policy's period cannot be lowered here. Record a refund, or grant credit.";
+  if (isUsage && number < 0n)
+    return "A policy's period cannot be lowered here. Record a refund, or grant credit.";
   if (guard === "none" && (number < 1n || number > INCREMENT_MAX))
     return `You may add only 1 to ${INCREMENT_MAX}.`;
   return isInt64(before.value + number)
@@ -66,16 +65,11 @@ function isInt64(value: bigint): boolean {
 
 function expiryProblem(text: string, nowMs: number): string | undefined {
   if (text === "never") return undefined;
-  if (isAmbiguousDuration(text)) return "Write m for minutes. For months, use days, such as 30d.";
-  const dateProblem = findDateProblem(text);
-  if (dateProblem !== undefined) return dateProblem;
-  const atMs = expiryMs(text, nowMs);
-  if (Number.isNaN(new Date(atMs).getTime())) return EXPIRY_HINT;
-  return atMs > nowMs ? undefined : "The expiry must be in the future. To remove the counter now, delete it.";
-}
-
-function expiryMs(text: string, nowMs: number): number {
-  return TIMESTAMP.test(text) ? Date.parse(text) : nowMs + durationMs(text);
+  const isPast = expiryMs(text, nowMs) <= nowMs;
+  return (
+    findExpiryProblem(text) ??
+    (isPast ? "The expiry must be in the future. To remove the counter now, delete it." : undefined)
+  );
 }
 
 /** The operations of one batch, which is applied as a whole or not at all. */

@@ -2,6 +2,7 @@
 
 import { type FieldName, fieldNames, mapFields, POLICY_FIELDS } from "../../base/index.ts";
 import type { OverridePatch, RaftallyClient, ReasonOptions, SubjectUsage } from "../../client/index.ts";
+import { parseAnchor } from "../expiry.ts";
 import { parseInteger } from "../format.ts";
 
 const NAMES = fieldNames("override");
@@ -20,8 +21,12 @@ export function describeOverwritten(
 ): string {
   const current = fillForm(override);
   const names = NAMES.filter((name) => (texts ? texts[name] !== stored[name] : current[name] !== ""));
-  const values = names.map((name) => `${(POLICY_FIELDS[name].label ?? name).toLowerCase()} ${current[name] || "not set"}`);
-  return values.length > 0 ? `The override is now: ${values.join(", ")}.` : "The subject now has no override.";
+  const values = names.map(
+    (name) => `${(POLICY_FIELDS[name].label ?? name).toLowerCase()} ${current[name] || "not set"}`,
+  );
+  return values.length > 0
+    ? `The override is now: ${values.join(", ")}.`
+    : "The subject now has no override.";
 }
 
 /**
@@ -39,6 +44,7 @@ export async function saveOverride(
     if (texts[name] === stored[name]) return undefined;
     if (texts[name] === "") return null;
     if (kind === "amount") return parseAmount(label.toLowerCase(), texts[name]);
+    if (kind === "anchor") return parseAnchor(texts[name]);
     return kind === "boolean" ? texts[name] === "true" : texts[name];
   });
   await policies.updateOverride(policy, subject, patch as OverridePatch, options);
