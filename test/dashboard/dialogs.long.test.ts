@@ -152,10 +152,14 @@ describe("a dialog that is open while its subject is erased", () => {
 });
 
 describe("a dialog that is open during another change", () => {
-  async function expectOneRefusal(dialog: Locator, state: RegExp, isUnchanged: () => Promise<boolean>): Promise<void> {
+  async function expectOneRefusal(
+    dialog: Locator,
+    state: RegExp,
+    isUnchanged: () => Promise<boolean>,
+  ): Promise<void> {
     await submit(dialog);
     const text = (await awaitText(dialog.locator(".ops-problem"))) ?? "";
-    expect(text).toBeMessage("changed meanwhile", state.exec(text)?.[0]);
+    expect(text).toBeMessage("changed meanwhile", state.exec(text)?.[0] ?? "the new state");
     expect(await isUnchanged()).toBe(true);
     await submitAndClose(dialog);
     expect(await isUnchanged()).toBe(false);
@@ -180,7 +184,10 @@ describe("a dialog that is open during another change", () => {
     const { client, open } = await start(context);
     const page = await open(ACME_LIMIT);
     const isKept = async () => (await client.policies.subject("tokens", "acme")).limit === 900n;
-    for (const [label, fields] of [["Override…", { Limit: "700" }], ["Remove override…", {}]] as const) {
+    for (const [label, fields] of [
+      ["Override…", { Limit: "700" }],
+      ["Remove override…", {}],
+    ] as const) {
       const dialog = await openDialog(page, label, fields);
       await client.policies.override("tokens", "acme", { max: 900 });
       await expectOneRefusal(dialog, /The override.* 900\./, isKept);
@@ -194,7 +201,11 @@ describe("a dialog that is open during another change", () => {
     const dialog = await openDialog(await openOperations(), "Revoke shop");
     await client.revokeToken("shop");
     await client.createToken("shop", { read: [""] });
-    await expectOneRefusal(dialog, /A new token.* UTC\./, async () => (await client.tokens()).tokens.length > 0);
+    await expectOneRefusal(
+      dialog,
+      /A new token.* UTC\./,
+      async () => (await client.tokens()).tokens.length > 0,
+    );
   });
 });
 
@@ -363,6 +374,20 @@ describe("Create token", () => {
     await button(page, "Done").click();
     await leaveAndReturn();
     expect(await field.count()).toBe(0);
+  });
+
+  it("hides the secret of a token that is revoked elsewhere, even if a new one has its name", async (context) => {
+    const { client, openOperations } = await start(context);
+    const page = await openOperations();
+    for (const name of ["kept", "revoked", "rotated"]) {
+      await submitAndClose(await openDialog(page, "Create token", { Name: name }));
+      await button(page, `Revoke ${name}`).waitFor();
+    }
+    for (const name of ["revoked", "rotated"]) await client.revokeToken(name);
+    await client.createToken("rotated", { read: [""] });
+    await page.getByRole("link", { name: "Counters" }).click();
+    await page.getByRole("link", { name: "Operations" }).click();
+    await expectText(page.locator(".ops-secret strong"), ["Secret of kept."]);
   });
 
   it("hides the secret from the next operator who signs in on the same page", async (context) => {

@@ -4,13 +4,17 @@
  */
 
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { NewToken } from "../../client/index.ts";
+import type { NewToken, TokenView } from "../../client/index.ts";
 import { useAccess } from "../app/services.ts";
 
 interface Entry {
   readonly token: NewToken;
   /** The name of the token that was signed in. Another user of the tab must not see the secret. */
   readonly creator: string | undefined;
+  /** By `performance.now()`. */
+  readonly addedMs: number;
+  /** From the first list that had the token. It tells the token from a later one with the same name. */
+  readonly created?: string;
 }
 
 interface NewTokens {
@@ -28,6 +32,23 @@ function setEntries(next: readonly Entry[]): void {
   for (const listener of listeners) listener(next);
 }
 
+/**
+ * Discards the secrets of the tokens that have been revoked elsewhere.
+ * @param requestedMs - when the list was requested, by `performance.now()`. It can lack a token that was created later.
+ */
+export function dismissRevoked(listed: readonly TokenView[], requestedMs: number): void {
+  const kept = entries.flatMap((entry) => {
+    if (entry.addedMs > requestedMs) return entry;
+    const { created } = listed.find(({ name }) => name === entry.token.name) ?? {};
+    return created !== undefined && created === (entry.created ?? created) ? { ...entry, created } : [];
+  });
+  setEntries(kept);
+}
+
+function withoutToken(name: string): readonly Entry[] {
+  return entries.filter(({ token }) => token.name !== name);
+}
+
 export function useNewTokens(): NewTokens {
   const creator = useAccess().caller?.token;
   const [shown, setShown] = useState(entries);
@@ -37,7 +58,7 @@ export function useNewTokens(): NewTokens {
   }, []);
   return {
     tokens: shown.filter((entry) => entry.creator === creator).map(({ token }) => token),
-    add: (token) => setEntries([...entries, { token, creator }]),
-    dismiss: (name) => setEntries(entries.filter(({ token }) => token.name !== name)),
+    add: (token) => setEntries([...withoutToken(token.name), { token, creator, addedMs: performance.now() }]),
+    dismiss: (name) => setEntries(withoutToken(name)),
   };
 }

@@ -8,7 +8,7 @@ import { useServices } from "../app/services.ts";
 import { usePoll } from "../app/use-poll.ts";
 import { formatInteger, formatTimestamp } from "../format.ts";
 import { CreateToken, TokenSecret } from "./create-token.tsx";
-import { useNewTokens } from "./new-tokens.ts";
+import { dismissRevoked, useNewTokens } from "./new-tokens.ts";
 import { PollStatus } from "./poll-status.tsx";
 import { RevokeToken } from "./revoke-token.tsx";
 
@@ -19,7 +19,12 @@ export function TokensCard({ onChanged }: { readonly onChanged: () => void }): V
   const { writer } = useServices();
   const polled = usePoll({
     id: "tokens",
-    read: (signal) => writer.client().tokens({ signal }),
+    async read(signal) {
+      const requestedMs = performance.now();
+      const list = await writer.client().tokens({ signal });
+      dismissRevoked(list.tokens, requestedMs);
+      return list;
+    },
     intervalMs: POLL_MS,
     startsWhileHidden: true,
   });
