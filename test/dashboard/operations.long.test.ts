@@ -1,7 +1,11 @@
 /** The operations view, in a browser with real nodes. */
 
+import { once } from "node:events";
 import { writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { Redis } from "ioredis";
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, expect, it, onTestFinished } from "vitest";
@@ -89,7 +93,7 @@ async function createToken(page: Page): Promise<string> {
   await dialog.getByLabel("Rate limit").fill("500");
   await dialog.getByLabel("Per seconds").fill("2");
   await dialog.getByRole("button", { name: "Create" }).click();
-  await dialog.getByRole("alert").filter({ hasText: "a token named admin already exists" }).waitFor();
+  await dialog.getByRole("alert").filter({ hasText: "A token named admin already exists" }).waitFor();
   expect(await violations(page)).toEqual([]);
   await dialog.getByLabel("Name").fill("shop");
   await page.keyboard.press("Enter");
@@ -291,6 +295,36 @@ it("links the doctor's advice to a running node, and shows no result once every 
   for (const node of others) node.process.child.kill("SIGKILL");
   await doctor.getByRole("alert").waitFor({ timeout: 60_000 });
   expect(await doctor.locator(".ops-result").count()).toBe(0);
+});
+
+it("dates the last backup by its snapshot, although its download was slow", {
+  timeout: 300_000,
+}, async (context) => {
+  await stage.begin(context);
+  const [node] = await startHiddenNodes({ size: 1, advertised: "own", writes: "redirect" });
+  const url = node?.url ?? "";
+  let snapshotMs = 0;
+  const proxy = createServer(async (request, response) => {
+    const { method = "GET", headers } = request;
+    const body = method === "PUT" ? await text(request) : null;
+    const passed = { Authorization: headers.authorization ?? "", "Content-Type": "application/json" };
+    const answer = await fetch(url + request.url, { method, headers: passed, body });
+    if (request.url === "/v1/backup") {
+      snapshotMs = Date.now();
+      await until(() => Date.now() > snapshotMs + 3_000, "the slow download");
+    }
+    response.writeHead(answer.status).end(Buffer.from(await answer.arrayBuffer()));
+  }).listen(0, "127.0.0.1");
+  onTestFinished(() => void proxy.close());
+  await once(proxy, "listening");
+  await operate(
+    `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`,
+    `backup ${temporaryFile("slow.backup")}`,
+  );
+  const { page } = await stage.open(`${url}/operations`);
+  const shown = await page.locator("#backups-card dd", { hasText: "log index" }).textContent();
+  const [time = ""] = /\d{4}-.* UTC/.exec(shown ?? "") ?? [];
+  expect(Date.parse(time)).toBeLessThan(snapshotMs + 2_000);
 });
 
 it("judges the backups of a node that shows the past by that node's clock", {

@@ -429,6 +429,38 @@ it(
   },
 );
 
+it(
+  "finds a blocked address, and shows its bucket as written and the reason for its reset",
+  SLOW,
+  async (context) => {
+    await stage.begin(context);
+    const { node, client } = await startCustomer();
+    await client.policies.put("mail", {
+      max: 500,
+      window: "1h",
+      algorithm: "bucket",
+      burst: 3,
+      blockFor: "1h",
+    });
+    for (const cost of [3, 3]) await client.limit({ policy: "mail", subject: "2001:db8::7", cost });
+    const { page } = await stage.open(`${node.url}/subjects?search=2001:db8::7`);
+    await expectRows(page, "Subjects", [["2001:db8:0:0::/64", "–", ANY, "blocked by mail"]]);
+    await page.getByRole("table", { name: "Subjects" }).getByRole("link").click();
+    await page.getByRole("heading", { name: "mail 500 per 1h with a burst of 3" }).getByRole("link").click();
+    await page.getByRole("button", { name: "Reset…" }).click();
+    await page.getByLabel("Reason").fill("ticket 7");
+    await page.keyboard.press("Enter");
+    await page.getByRole("dialog").waitFor({ state: "detached" });
+    await page.goBack();
+    const changes = page.locator("#changes-card td");
+    expect(await changes.first().textContent()).toMatch(/reset .* mail .*block: ticket 7$/);
+    expect((await changes.allTextContents()).join()).not.toMatch(/plan/);
+    await page.goto(`${node.url}/subjects?name=acme`);
+    await changes.filter({ hasText: "created the plan pro" }).waitFor();
+    expect(await changes.filter({ hasText: "plan team" }).count()).toBe(0);
+  },
+);
+
 it("trims the spaces around a pasted subject name in the search", SLOW, async (context) => {
   await stage.begin(context);
   const { node } = await startCustomer();
