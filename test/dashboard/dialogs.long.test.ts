@@ -451,3 +451,61 @@ it("every expiry field refuses 30 February, and takes never in any case", async 
   ];
   expect(stored.map((one) => one?.expiresAt)).toEqual([undefined, undefined, undefined]);
 });
+
+it("every field for a time takes a time as the page shows it", async (context) => {
+  const { client, openOperations, open } = await start(context);
+  await client.set("pears", 1);
+  const shown = "2091-01-31 08:15:30 UTC";
+  await submitAndClose(
+    await openDialog(await openOperations(), "Create token", { Name: "shop", Expires: shown }),
+  );
+  await submitAndClose(
+    await openDialog(await open(ACME_PAGE), "Grant credit…", { Amount: "5", Expires: shown }),
+  );
+  await submitAndClose(await beginChange(await open("/counters?key=pears"), "Expire", shown));
+  await submitAndClose(await openDialog(await open(ACME_LIMIT), "Override…", { Anchor: shown }));
+  const stored = [
+    (await client.tokens()).tokens[0]?.expiresAt,
+    (await client.grants.list("tokens", "acme"))[0]?.expiresAt,
+    (await client.get("pears"))?.expiresAt,
+    (await client.policies.subject("tokens", "acme")).override?.anchor,
+  ];
+  expect(stored.map((time) => Date.parse(time ?? ""))).toEqual(stored.map(() => Date.parse(shown)));
+});
+
+it("a form names a wrong field by its label, without the terms of the API", async (context) => {
+  const { openOperations, open } = await start(context);
+  const forms = [
+    [
+      await openDialog(await openOperations(), "Create token", { Name: "shop" }),
+      {
+        Name: "anonymous",
+        Tenant: "A b",
+        "Key prefix 1": "x".repeat(600),
+        "Rate limit": "9999999",
+        Expires: "soon",
+      },
+    ],
+    [
+      await openDialog(await open(ACME_PAGE), "Grant credit…", { Amount: "5" }),
+      { Amount: "0", Expires: "0s" },
+    ],
+    [
+      await openDialog(await open(ACME_LIMIT), "Override…"),
+      { "Maximum overage": "9".repeat(20), "Time zone": "Mars", Anchor: "Monday" },
+    ],
+  ] as const;
+  const problems: (string | null)[] = [];
+  for (const [dialog, mistakes] of forms)
+    for (const [label, text] of Object.entries(mistakes)) {
+      const field = dialog.getByLabel(label, { exact: true });
+      const valid = await field.inputValue();
+      await field.fill(text);
+      await submit(dialog);
+      const alert = dialog.getByRole("alert").filter({ hasNotText: problems.at(-1) ?? /^$/ });
+      problems.push(await awaitText(alert));
+      await field.fill(valid);
+    }
+  expect(problems.join("\n")).toBeMessage("problems of forms");
+  expect(problems.join()).not.toMatch(/"|; got|[a-z][A-Z]|64-bit|\d{19}|\dT\d/);
+});

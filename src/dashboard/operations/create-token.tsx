@@ -157,6 +157,8 @@ function GrantFields({
           </select>
           <input
             class="field"
+            name="may"
+            data-title="Key prefix"
             aria-label={`Key prefix ${index + 1}`}
             placeholder={grant.permission === "operate" ? "whole cluster" : "key prefix"}
             disabled={grant.permission === "operate"}

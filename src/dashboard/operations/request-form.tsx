@@ -1,8 +1,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
-import { visible } from "../../base/index.ts";
-import { OutcomeUnknown, Unavailable } from "../../client/index.ts";
-import { describeError } from "../counters/use-read.ts";
+import { OutcomeUnknown } from "../../client/index.ts";
+import { describeFormError } from "./form-errors.ts";
 import { type Guarded, useStaleGuard } from "./stale-guard.tsx";
 
 export interface RequestCallbacks {
@@ -43,7 +42,7 @@ export function RequestForm<State>(props: RequestFormProps<State>): VNode {
       // The user may have left the view with the browser's Back button, and opened another dialog.
       if (form.isConnected) onClose();
     } catch (error) {
-      setProblem(error instanceof OutcomeUnknown ? ifUnknown : describeFailure(error));
+      setProblem(error instanceof OutcomeUnknown ? ifUnknown : describeFormError(error, form));
       if (error instanceof OutcomeUnknown) setMayHaveApplied(true);
       setBusy(false);
     }
@@ -75,9 +74,4 @@ export function RequestForm<State>(props: RequestFormProps<State>): VNode {
       </div>
     </form>
   );
-}
-
-function describeFailure(error: unknown): string {
-  if (error instanceof Unavailable) return describeError(error);
-  return visible(error instanceof Error ? error.message : String(error));
 }
