@@ -132,7 +132,7 @@ const putBudget = route({
     "If a name leaves the policy's `labels`, its budgets still bind the calls that give it, until you delete them.\n\n" +
     "Each percentage in `notifyAt` stores one notice of the kind `budget` in a period. So does the first refusal, unless only holds " +
     "cause it, or the cost exceeds a `max` of which something is left. Changing the budget allows these notices again.",
-  help: '{"max":5000,"notifyAt":[80]}; the name is NAME=VALUE or total, and DELETE removes it',
+  help: '{"max":5000,"notifyAt":[80]}; the name is NAME=VALUE or total, and DELETE removes it;\nGET /v1/policies/{policy}/subjects/{subject}/budgets shows their usage',
   body: jsonBody({
     name: "BudgetBody",
     schema: z.strictObject({
@@ -234,7 +234,7 @@ const listPolicyBudgets = route({
   summary: "List the budgets of all subjects in a policy",
   description:
     "Continue until a page has no `next`, even after a short or empty page. The permission must cover the prefix `POLICY:`.",
-  help: false,
+  help: "lists the budgets of all subjects",
   param: POLICY,
   query: query(PAGE),
   responses: {
