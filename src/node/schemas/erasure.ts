@@ -12,6 +12,7 @@ const erasedPolicy = z.object({
     .optional(),
   counters: whole.describe("The number of counters, counted up to 200"),
   grants: whole.describe("The number of grants, including spent ones, counted up to 200"),
+  budgets: whole.describe("The number of budgets, counted up to 200. Absent if it is 0").optional(),
 });
 
 const discarded = z.object({

@@ -104,6 +104,16 @@ describe("a budget", () => {
     expect(budgets).toMatchObject([{ name: "total", used: 2 }]);
   });
 
+  it("is counted in the erasure of its subject, which removes it", async () => {
+    const api = await BudgetBench.start();
+    for (const name of ["key=k1", "total"]) await api.budget(name, 5);
+    expect(await api.ok("DELETE", "/v1/subjects/acme")).toMatchObject({
+      policies: [{ budgets: 2 }],
+      done: true,
+    });
+    expect(await api.budgets()).toEqual([]);
+  });
+
   it("is in the history of changes with its author's reason, unless nothing has changed", async () => {
     const api = await BudgetBench.start();
     const path = `${BUDGETS}/key=my%20key`;
