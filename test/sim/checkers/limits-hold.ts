@@ -25,7 +25,6 @@ import {
   isLimiterOperation,
   LIMITER_CASES,
   type NaiveLimiter,
-  RESTORE_CASES,
 } from "../../state-machine/model/naive-limiter.ts";
 import { type Bare, bare, NaiveModel } from "../../state-machine/model/naive-model.ts";
 import { PERIOD_CASES } from "../../state-machine/model/naive-periods.ts";
@@ -62,7 +61,6 @@ const CHECK_EVENTS = [
 export const LIMITER_EVENTS: readonly [
   ...typeof LIMITER_CASES,
   ...typeof BLOCK_CASES,
-  ...typeof RESTORE_CASES,
   ...typeof PERIOD_CASES,
   ...typeof PLAN_CASES,
   ...typeof SIMULATED_EVENT_CASES,
@@ -71,7 +69,6 @@ export const LIMITER_EVENTS: readonly [
 ] = [
   ...LIMITER_CASES,
   ...BLOCK_CASES,
-  ...RESTORE_CASES,
   ...PERIOD_CASES,
   ...PLAN_CASES,
   ...SIMULATED_EVENT_CASES,
