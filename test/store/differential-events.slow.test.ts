@@ -26,6 +26,7 @@ import {
 import { withHeldAmounts } from "../../src/store/state/held-amounts.ts";
 import { RowReader } from "../../src/store/state/sqlite-rows.ts";
 import { openToRead, readMeta, verifyRows } from "../../src/store/state/sqlite-schema.ts";
+import { budgetHistory } from "../state-machine/generators/budget-commands.ts";
 import { clawbackHistory } from "../state-machine/generators/clawback-commands.ts";
 import { add, item, remove, set, withRetries } from "../state-machine/generators/commands.ts";
 import { eventHistory } from "../state-machine/generators/event-commands.ts";
@@ -36,6 +37,7 @@ import {
 } from "../state-machine/generators/limiter-commands.ts";
 import { planHistory } from "../state-machine/generators/plan-commands.ts";
 import { smallOperation } from "../state-machine/generators/small-commands.ts";
+import { listKeys, otherReads } from "../state-machine/independence/reads.ts";
 import { MemoryTable } from "../state-machine/kits/memory-table.ts";
 import { withWorkLimits } from "../state-machine/model/expiry-trace.ts";
 import { requires } from "../support/capability.ts";
@@ -81,7 +83,11 @@ function readEverything(program: Program, table: WorkingSet, { items, format = 4
   const policies = program.runLimiterQuery(table, { kind: "policies" });
   const overrides = program.runLimiterQuery(table, { kind: "overrides", policy: "a", limit: 10 });
   const credits = format < 5 ? [] : CREDIT_QUERIES.map((query) => program.runLimiterQuery(table, query));
-  return [table.totals(), pages, dryRuns, policies, overrides, credits];
+  const budgets =
+    format < 12
+      ? []
+      : otherReads(table, listKeys(table)).map((query) => program.runLimiterQuery(table, query));
+  return [table.totals(), pages, dryRuns, policies, overrides, credits, budgets];
 }
 
 function advanceFlush(ours: Current): void {
@@ -223,6 +229,17 @@ it.for([
     expect(periodRows).toBeGreaterThan(10);
   },
 );
+
+it("labels and budgets give the same results and rows with and without cache evictions, flushes and crashes", () => {
+  let sumRows = 0;
+  for (let seed = 1; seed <= slowCases(12); seed++) {
+    expectAgreement(OURS, seed, budgetHistory(seed, 30));
+    const database = openToRead(join(directory, `${seed}.db`));
+    sumRows += dump(database).rows["label_sums"]?.length ?? 0;
+    database.close();
+  }
+  expect(sumRows).toBeGreaterThan(10);
+});
 
 type Histories = [name: string, make: (seed: number, upgradeAt: number) => readonly Payload[]][];
 

@@ -5,7 +5,7 @@ import { changesOf, type Operation, type Outcome } from "../../../src/state-mach
 import { add, batch } from "./commands.ts";
 import { putOverride, putPolicy } from "./limiter-commands.ts";
 
-const QUOTA_KEY = /^(?:tokens|brief):(?:[xy]?|z\d+):/;
+const QUOTA_KEY = /^(?:tokens|brief|spend):(?:[xy]?|z\d+):/;
 
 export function changesQuota(operation: Operation): boolean {
   return changesOf(operation).some((change) => QUOTA_KEY.test(change.key));

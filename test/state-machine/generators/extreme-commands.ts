@@ -407,6 +407,75 @@ export const extremePlanCommand: fc.Arbitrary<Command> = record(
   { idempotency: record({ kind: kind("key"), key }) },
 );
 
+const namedLabel = mostly(
+  fc.constantFrom("a=1", "a=1", "a=2", `${"z".repeat(32)}=${"é".repeat(32)}`),
+  fc
+    .tuple(fc.constantFrom("a=", "a", "A=", `${"z".repeat(33)}=`), extremeText)
+    .map((parts) => parts.join("")),
+);
+const longLabels = [..."abcdef"].map((letter) => `${letter.repeat(32)}=${"😀".repeat(16)}`);
+const namedLabels = mostly<readonly string[]>(
+  fc.oneof(
+    fc.tuple(namedLabel),
+    fc.tuple(namedLabel),
+    fc.constantFrom(["a="], ["a=1", "b=="], longLabels.slice(1)),
+  ),
+  fc.constantFrom([], ["b=1", "a=1"], ["a=1", "a=2"], longLabels),
+);
+const labelNames = mostly<readonly string[]>(
+  fc.constantFrom(
+    ["a"],
+    ["a"],
+    ["z".repeat(32), "a"],
+    [..."abcde"].map((letter) => letter.repeat(32)),
+  ),
+  fc.constantFrom([], ["a", "a"], ["total"], ["A"], [..."abcdef"]),
+);
+const usualProposal = fc.constant({
+  ...{ serial: 1, name: "a", from: 0, until: EXPIRY_MS_MAX, nominalUntil: EXPIRY_MS_MAX },
+  ...{ mayCollide: false, nearby: [], legacyEnds: [], inferred: [] },
+});
+const labelled = { ...proposing, proposal: mostly<unknown>(usualProposal, proposal), labels: namedLabels };
+const labelledEvent = record({ ...labelled, event: fc.constantFrom("h", "h", "i", "j", "k") });
+
+/** Budgets, lists of names and labelled calls, mostly for the policy `p` and the subject `s`. */
+export const extremeBudgetCommand: fc.Arbitrary<Command> = record(
+  {
+    operation: fc.oneof(
+      {
+        weight: 3,
+        arbitrary: record({
+          kind: kind("budget"),
+          policy,
+          subject,
+          name: fc.oneof(kind("total"), namedLabel),
+          settings: mostly<unknown>(record({ max: size }, { notifyAt: thresholds }), kind(undefined)),
+        }),
+      },
+      record({
+        kind: kind("policy"),
+        name: policy,
+        mayCreate: yes,
+        patch: patchWith({ labels: labelNames }),
+      }),
+      record({ kind: kind("limit"), limits: fc.tuple(record(labelled)) }),
+      {
+        weight: 2,
+        arbitrary: record({ kind: kind("limit"), limits: fc.tuple(labelledEvent) }, { hold: expiry() }),
+      },
+      record({
+        kind: kind("limit"),
+        limits: fc.array(labelledEvent, { minLength: 1, maxLength: 3 }),
+        isUsage: yes,
+      }),
+      record({ kind: kind("resizeHold"), key: quotaKey, id: kind("h"), by: extremeInt64 }),
+      record({ kind: kind("resolveHold"), key: quotaKey, id: kind("h"), confirms: fc.boolean() }),
+      record(directAdd, { event: kind({}) }),
+    ),
+  },
+  { idempotency: record({ kind: kind("key"), key }) },
+);
+
 /** Mostly a few items, and sometimes one more than an operation may list. */
 function listOf<T>(one: fc.Arbitrary<T>): fc.Arbitrary<T[]> {
   const long = fc.tuple(one, fc.constantFrom(200, 201)).map(([value, length]) => Array(length).fill(value));

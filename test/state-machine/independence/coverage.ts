@@ -15,6 +15,7 @@ const REQUIRED: readonly string[] = [
   ...OPERATION_KINDS.map((kind) => `operation ${kind}`),
   ...QUERY_KINDS.map((kind) => `read ${kind}`),
   "dated grant",
+  "refusal by a budget",
   "run",
   "script",
   "replay by key",
@@ -56,6 +57,7 @@ export class Coverage {
 
   #noteOperation(operation: Operation, verdicts: readonly Verdict[] = []): void {
     for (const { measure, used } of verdicts) if (used > 0n) this.note(`measure ${measure}`);
+    if (verdicts.some(({ budget }) => budget?.isExceeded)) this.note("refusal by a budget");
     this.note(`operation ${operation.kind}`);
     if (operation.kind === "grant" && operation.asOf !== undefined) this.note("dated grant");
   }

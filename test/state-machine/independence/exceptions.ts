@@ -6,6 +6,7 @@ import {
   changesOf,
   closingTime,
   decodeAssignmentResult,
+  decodeBudgetResult,
   decodeChangedValue,
   decodeExpiryChanges,
   decodeGrantResult,
@@ -161,6 +162,7 @@ function normalize(value: unknown, omitted: readonly string[], expired?: Readonl
 function decodeResult(operation: Operation, encoded: Uint8Array): unknown {
   if (operation.kind === "policy" || operation.kind === "override")
     return decodeRuleResult(operation, encoded);
+  if (operation.kind === "budget") return decodeBudgetResult(encoded);
   if (operation.kind === "erase") return decodeStepResult(encoded);
   if (operation.kind === "applyExpiry") return decodeExpiryChanges(encoded);
   if (operation.kind === "rebill") return decodeRebillResults(encoded);

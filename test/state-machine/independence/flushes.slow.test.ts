@@ -17,6 +17,7 @@ import {
   WorkingSet,
 } from "../../../src/state-machine/index.ts";
 import { expectEqual } from "../../support/equal.ts";
+import { BUDGETED_SEEDS, withBudgets } from "../generators/budget-commands.ts";
 import { item } from "../generators/commands.ts";
 import { drawDrops } from "../generators/drop-commands.ts";
 import { resolveOperation, withErasures } from "../generators/erasure-commands.ts";
@@ -178,6 +179,7 @@ it("random histories of all operations give the same results whenever rows are f
   const coverage = new Coverage();
   for (let seed = 1; seed <= HISTORIES + ERASING_HISTORIES + REBILLING_HISTORIES + DROPPING_HISTORIES; seed++)
     compare(seed, coverage);
+  for (const seed of BUDGETED_SEEDS) compare(seed, coverage, withBudgets);
   expect(coverage.findMissing(TABLES.map(({ name }) => `table ${name}`)), "never compared").toEqual([]);
 });
 

@@ -14,6 +14,7 @@ import {
 } from "../../../src/state-machine/index.ts";
 import { PERIODS } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
 import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
+import { LABEL_NAMES } from "../generators/budget-commands.ts";
 import { MIXED_IDS, MIXED_KEYS } from "../generators/mixed-commands.ts";
 import { SUBJECTS } from "../generators/plan-commands.ts";
 
@@ -83,6 +84,23 @@ function policyReads(table: WorkingSet, policy: Policy, keys: readonly string[])
     { kind: "writeOff", policy: policy.name, periods, edit: { max: 20n } },
     { kind: "earlierMax", edits: [{ policy: policy.name, max: 4n }] },
     ...subjects.map((owner) => ({ kind: "grants", ...owner }) as const),
+    { kind: "policyBudgets", policy: policy.name, limit: ALL },
+    ...(policy.hasBudgets ? budgetReads(policy, periods) : []),
+  ];
+}
+
+function budgetReads(
+  policy: Policy,
+  periods: Extract<StateQuery, { kind: "periodLimits" }>["periods"],
+): StateQuery[] {
+  const ends = [0, 0] as const;
+  return [
+    ...periods.map(
+      ({ subject, key }) => ({ kind: "budgets", policy: policy.name, subject, key, limit: ALL }) as const,
+    ),
+    ...LABEL_NAMES.map(
+      (name) => ({ kind: "periodLimits", policy, periods, groupBy: { name }, ends }) as const,
+    ),
   ];
 }
 

@@ -21,6 +21,7 @@ import {
 } from "../../../src/state-machine/index.ts";
 import type { PayloadHead } from "../../../src/state-machine/types.ts";
 import { expectEqual } from "../../support/equal.ts";
+import { BUDGETED_SEEDS, withBudgets } from "../generators/budget-commands.ts";
 import { item } from "../generators/commands.ts";
 import { drawDrops } from "../generators/drop-commands.ts";
 import { resolveOperation, withErasures } from "../generators/erasure-commands.ts";
@@ -264,6 +265,9 @@ it("random histories of all operations give the same results whether background 
   const histories = HISTORIES + ERASING_HISTORIES + REBILLING_HISTORIES;
   for (let seed = 1; seed <= histories; seed++) if (compare(seed, coverage)) complete++;
   expect(complete).toBeGreaterThan(0.75 * histories);
+  expect(BUDGETED_SEEDS.filter((seed) => compare(seed, coverage, withBudgets)).length).toBeGreaterThanOrEqual(
+    BUDGETED_SEEDS.length / 2,
+  );
   const missing = coverage.findMissing([...Object.values(BACKLOGS), "set with expired holds"]);
   // Watches may wait for the backlog.
   expect(missing, "never compared").toEqual(["read changes"]);

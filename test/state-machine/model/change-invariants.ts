@@ -21,6 +21,7 @@ import {
   type Outcome,
   type Payload,
   type Policy,
+  type PutBudget,
   type WorkingSet,
 } from "../../../src/state-machine/index.ts";
 import { PERIODS } from "../../../src/state-machine/storage/period-rows/period-rows.ts";
@@ -260,6 +261,7 @@ function readFacts(transaction: Transaction, operation: Operation): Facts | unde
   if (operation.kind === "plan")
     return { value: normalize(workingSet.rows(PLANS).plan(operation.name)?.limits) };
   if (operation.kind === "assignment") return readAssignment(transaction, operation.subject);
+  if (operation.kind === "budget") return readBudget(workingSet, operation);
   if (operation.kind !== "override" && operation.kind !== "grant") return undefined;
   const { subject } = operation;
   const policy = rules.policy(operation.policy) ?? findRestoring(workingSet, operation);
@@ -271,6 +273,12 @@ function readFacts(transaction: Transaction, operation: Operation): Facts | unde
   const isLate = hasDueChange(transaction, subject);
   const value = normalize(rules.override(policy, subject)?.settings);
   return { value, others: listPeriodEnds(workingSet, subject), isLate };
+}
+
+function readBudget(workingSet: WorkingSet, { policy: policyName, subject, name }: PutBudget): Facts {
+  const policy = workingSet.rows(RULES).policy(policyName);
+  const budgets = policy && workingSet.rows(PERIODS).budgets.list({ policy, subject }, "", ALL);
+  return { value: normalize(budgets?.find((budget) => budget.name === name)?.settings) };
 }
 
 /** The overrides of a deleted policy have ended, unless they are restored. */

@@ -1,7 +1,7 @@
 /** The interface that the algorithms of the naive limiter share. */
 
 import type { Changed, Expiry, Verdict } from "../../../src/state-machine/index.ts";
-import type { Counter, Id } from "./naive-events.ts";
+import type { Counter, Id, LabelledCheck } from "./naive-events.ts";
 
 export type Edit = (counter: Counter) => Counter;
 
@@ -13,6 +13,8 @@ export interface LimiterCounters {
   moveHold(key: string, id: string, at: number): void;
   /** Forgets the IDs of the counter's events, which takes no revision. */
   dropEvents(key: string): void;
+  /** Notes the labels of a check that the counter has counted. */
+  addCheck(key: string, check: LabelledCheck): void;
   remove(key: string): void;
   revision(): number;
 }

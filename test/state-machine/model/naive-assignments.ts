@@ -11,6 +11,7 @@ import type {
   RefusalCode,
   ResolvedAnchor,
 } from "../../../src/state-machine/index.ts";
+import type { NaiveBudgets } from "./naive-budgets.ts";
 import { CALENDARS_MAX, type CalendarChange, type Era, listEras, recordCalendar } from "./naive-calendars.ts";
 import type { NaiveCredits } from "./naive-credits.ts";
 import type { NaivePeriods } from "./naive-periods.ts";
@@ -28,6 +29,7 @@ export interface Policy {
   readonly periods: NaivePeriods;
   readonly history: MaxHistory;
   readonly credits: NaiveCredits;
+  readonly budgets: NaiveBudgets;
   /** The calendars that came with the plans of subjects. */
   readonly assigned: Map<string, Calendar>;
   /** The latest `newPeriod` of each subject. */

@@ -162,6 +162,7 @@ export class NaiveErasure {
     note("grants erased", policy.credits.grants(subject).length > 0);
     policy.credits.forgetSubject(subject);
     policy.history.forget(subject);
+    policy.budgets.forget(subject);
     note("overrides erased", policy.overrides.delete(subject));
     policy.assigned.delete(subject);
     policy.restarts.delete(subject);

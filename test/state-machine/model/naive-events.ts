@@ -1,7 +1,13 @@
 /** The counters of the naive model, and the rules for events that increments and limit checks share. */
 
 import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
-import type { EventResult, ExpiryRow, ListedEvent, SmallValue } from "../../../src/state-machine/index.ts";
+import type {
+  EventResult,
+  ExpiryRow,
+  Labels,
+  ListedEvent,
+  SmallValue,
+} from "../../../src/state-machine/index.ts";
 
 /** The rules for events, which the model reports when they decide an outcome. */
 export const ADD_EVENT_CASES = [
@@ -44,7 +50,17 @@ export const LIMIT_EVENT_CASES = [
 export type EventCase = (typeof ADD_EVENT_CASES | typeof LIMIT_EVENT_CASES)[number];
 
 /** `eventAt` is set if an event has made the hold. */
-export type Hold = ExpiryRow & { readonly eventAt?: number; readonly label?: string };
+export type Hold = ExpiryRow & {
+  readonly eventAt?: number;
+  readonly label?: string;
+  readonly labels?: Labels | undefined;
+};
+
+/** A check that has labels, but no event. */
+export interface LabelledCheck {
+  readonly labels: Labels;
+  readonly by: bigint;
+}
 
 export interface Counter {
   readonly value: bigint;
@@ -61,6 +77,7 @@ export interface Counter {
   readonly events?: readonly ListedEvent[];
   /** The number of lines at the start of the statement that `keepEvents` has dropped. */
   readonly dropped?: number;
+  readonly checks?: readonly LabelledCheck[];
 }
 
 /** The state of an ID in one counter. An ID that `once` has recorded has neither a hold nor a line. */
@@ -104,7 +121,7 @@ export function withoutEvents(counter: Counter): Counter {
 /** Appends a line to the statement of a counter that has its new value and revision. */
 export function withLine(
   counter: Counter,
-  line: Pick<ListedEvent, "id" | "at" | "by" | "requested" | "reserved" | "time" | "label">,
+  line: Pick<ListedEvent, "id" | "at" | "by" | "requested" | "reserved" | "time" | "label" | "labels">,
 ): Counter {
   const rest = withoutId(counter, line.id);
   const { value, revision, ids, events = [] } = rest;
@@ -124,7 +141,7 @@ export function withLine(
 export function confirmed(counter: Counter, held: Hold, by: bigint, time: number): Counter {
   const { id = "", by: reserved } = held.hold ?? {};
   if (held.eventAt === undefined) return { ...withoutId(counter, id), ids: counter.ids };
-  return withLine(counter, { id, at: held.eventAt, by, requested: by, reserved, time });
+  return withLine(counter, { id, at: held.eventAt, labels: held.labels, by, requested: by, reserved, time });
 }
 
 /** An event has the first of its timestamp, its reservation's and the time, but never one after its period. */

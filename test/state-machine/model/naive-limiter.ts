@@ -8,6 +8,7 @@
 import { defined, INT64_MAX } from "../../../src/base/index.ts";
 import type { CalendarPeriod } from "../../../src/node/service/calendar.ts";
 import type { ApplyExpiry } from "../../../src/state-machine/features/billing/apply-expiry.ts";
+import { toBudgetOutcome } from "../../../src/state-machine/features/budgets/operation.ts";
 import {
   decodeRebillResults,
   type Rebill,
@@ -18,6 +19,7 @@ import { toRuleOutcome } from "../../../src/state-machine/features/limiter/opera
 import { toPlanOutcome } from "../../../src/state-machine/features/plans/operations.ts";
 import {
   type Assign,
+  type BudgetVerdict,
   type Calendar,
   type Changed,
   type CheckLimits,
@@ -25,6 +27,7 @@ import {
   type Expiry,
   FOREVER,
   isRebilled,
+  type Labels,
   type Limit,
   LONGEST_PERIOD_MS,
   type Notice,
@@ -32,6 +35,7 @@ import {
   type Outcome,
   type OverrideSettings,
   type PolicySettings,
+  type PutBudget,
   type PutGrant,
   type PutOverride,
   type PutPlan,
@@ -56,6 +60,14 @@ import {
 } from "./naive-account.ts";
 import { NaiveAssignments, type Policy, type Stamp } from "./naive-assignments.ts";
 import {
+  type BudgetCase,
+  lacksName,
+  type MetBudgets,
+  mayHaveBudget,
+  mergeLabels,
+  NaiveBudgets,
+} from "./naive-budgets.ts";
+import {
   CALENDARS_MAX,
   type CalendarChange,
   type Era,
@@ -75,6 +87,7 @@ import {
   duplicate,
   type EventCase,
   findId,
+  type Hold,
   heldField,
   sumHolds,
   timestamp,
@@ -140,13 +153,23 @@ export type LimiterCase =
   | (typeof LIMITER_CASES)[number]
   | (typeof LEGACY_CASES)[number]
   | (typeof BLOCK_CASES | typeof RARE_BLOCK_CASES)[number]
+  | BudgetCase
   | DropCase
   | ErasureCase
   | MeasureCase
   | PeriodCase
   | PlanCase;
 type LimiterOperation =
-  CheckLimits | PutPolicy | PutOverride | PutPlan | Assign | PutGrant | Rebill | Erase | ApplyExpiry;
+  | CheckLimits
+  | PutPolicy
+  | PutOverride
+  | PutPlan
+  | Assign
+  | PutGrant
+  | PutBudget
+  | Rebill
+  | Erase
+  | ApplyExpiry;
 
 export function isLimiterOperation(operation: Operation): operation is LimiterOperation {
   return [
@@ -156,6 +179,7 @@ export function isLimiterOperation(operation: Operation): operation is LimiterOp
     "plan",
     "assignment",
     "grant",
+    "budget",
     "rebill",
     "erase",
     "applyExpiry",
@@ -211,6 +235,8 @@ interface Opened {
   readonly id?: OpenId;
   readonly isElsewhere?: boolean;
   readonly measure?: Measure;
+  /** Set for a policy with stored periods. */
+  readonly period?: NaivePeriod;
   savePeriods?(isCounted: boolean): void;
 }
 
@@ -360,6 +386,7 @@ export class NaiveLimiter {
     if (operation.kind === "plan") return this.#putPlan(operation);
     if (operation.kind === "assignment") return this.#assign(operation);
     if (operation.kind === "grant") return this.#grant(operation);
+    if (operation.kind === "budget") return this.#putBudget(operation);
     if (operation.kind === "rebill") return this.#rebill(operation);
     if (operation.kind === "erase") return encodedOutcome([this.erasure.erase(operation, time)]);
     if (operation.kind === "applyExpiry") return this.#applyExpiry(operation);
@@ -502,6 +529,12 @@ export class NaiveLimiter {
     return isRefused;
   }
 
+  /** Returns the budget that refuses the resize. */
+  checkResize({ key, hold, labels }: Hold, by: bigint, now: number): BudgetVerdict | undefined {
+    this.#now = now;
+    return this.#openBudgets(key, labels)?.checkResize(hold?.id ?? "", by);
+  }
+
   payDirectUsage(change: DirectUsage, now: number): void {
     const [name = "", subject = ""] = change.key.split(":");
     const policy = this.policies.get(name);
@@ -528,6 +561,7 @@ export class NaiveLimiter {
     );
     period.hasLedger ||= needsLedger;
     if (needsLedger && stored === undefined) policy.periods.add(period, now);
+    if (change.by > 0n) this.#openBudgets(change.key, change.labels, period)?.reportThresholds();
   }
 
   /** The period of a counter that no check has stored, and the earliest time at which it can end. */
@@ -647,6 +681,50 @@ export class NaiveLimiter {
     return typeof result === "string" ? refusal(result, 0) : result;
   }
 
+  #putBudget(operation: PutBudget): Outcome {
+    const { subject, name, settings: after } = operation;
+    const policy = this.policies.get(operation.policy);
+    if (policy === undefined) return refusal("POLICY_NOT_FOUND", 0);
+    const { unit, measure, labels } = policy.settings;
+    if (!isResolved(policy.settings, operation)) return refusal("POLICY_CHANGED", 0);
+    const before = policy.budgets.find(subject, name);
+    const hasChanged = before?.max !== after?.max || `${before?.notifyAt}` !== `${after?.notifyAt}`;
+    if (hasChanged && after !== undefined) {
+      if (unit === undefined || measure !== undefined) return refusal("POLICY_CONFLICT", 0);
+      this.#note("budgets refused for a name that is not listed", !mayHaveBudget(name, labels));
+      if (!mayHaveBudget(name, labels)) return refusal("POLICY_CONFLICT", 0);
+    }
+    if (hasChanged) policy.budgets.put(subject, name, after);
+    return toBudgetOutcome({ before, after, hasChanged });
+  }
+
+  #openBudgets(key: string, labels: Labels | undefined, known?: NaivePeriod): MetBudgets | undefined {
+    const now = this.#now;
+    if (labels === undefined && !this.policies.get(key.split(":")[0] ?? "")?.budgets.hadBudgets)
+      return undefined;
+    const policy = this.#findOwner(key, now);
+    const stored = policy?.periods.find(key);
+    const period = known ?? (stored?.isEstimated ? undefined : stored);
+    return policy?.budgets.open({ key, counter: this.#counter(key), period, now }, labels);
+  }
+
+  /** A rule in the request ignores the labels of its call, and a call that counts nothing keeps those of its event. */
+  #meetBudgets({ account, limit, id, period }: Charge, mayCount: boolean): MetBudgets | undefined {
+    if (account.value === undefined) return undefined;
+    const given = "policy" in limit ? limit.labels : undefined;
+    const isKnown = id !== undefined && id.state !== "free";
+    const stored = isKnown ? (id.line ?? id.hold)?.labels : undefined;
+    const labels = isKnown && !mayCount ? stored : mergeLabels(stored, given);
+    return this.#openBudgets(account.name, labels, period);
+  }
+
+  #lacksName({ limit, id }: Charge, { isUsage }: CheckLimits): boolean {
+    if (!("policy" in limit) || isUsage || limit.cost <= 0n || (id?.state ?? "free") !== "free") return false;
+    const isRefused = lacksName(this.policies.get(limit.policy)?.settings.labels, limit.labels);
+    this.#note("checks refused for a missing label", isRefused);
+    return isRefused;
+  }
+
   #putPolicy(operation: PutPolicy): RuleResult | RefusalCode {
     const { name, patch, mayCreate } = operation;
     const before = this.policies.get(name);
@@ -751,6 +829,7 @@ export class NaiveLimiter {
     this.deleted.delete(`${name} ${settings.unit}`);
     if ((adopts || deleted?.periods.hasExpiredCounters) && deleted !== undefined) {
       this.#note("deleted policies adopted");
+      this.#note("budgets adopted", deleted.budgets.hadBudgets);
       this.#note("restored overrides adopted", deleted.restoredAt !== undefined);
       const adopted = this.#endOverrides(this.#catchUpReset(deleted));
       const forgotten = adopted.changes
@@ -791,7 +870,8 @@ export class NaiveLimiter {
     });
     history.record({ subject: undefined, max: settings.max, since: 0 });
     if (!this.isLegacy && !adopts) periods.endLegacy(0);
-    return { settings, ...rules, closedUpTo: 0, kept: [], periods, history, credits };
+    const budgets = new NaiveBudgets({ notices: this.notices, note: this.#note.bind(this) });
+    return { settings, ...rules, closedUpTo: 0, kept: [], periods, history, credits, budgets };
   }
 
   /** A clock reset does not reach a deleted policy. */
@@ -966,6 +1046,10 @@ export class NaiveLimiter {
       this.#note("readings without an ID refused", lacksId && misfit !== undefined);
       this.#note("amounts or labels that a measure cannot take", misfit === "EVENT_CONFLICT");
       if (misfit !== undefined) return refusal(misfit, position);
+      if (opened.measure !== undefined && limit.event !== undefined && mergeLabels(limit.labels)) {
+        this.#note("labels refused by a measure");
+        return refusal("POLICY_CONFLICT", position);
+      }
       const { kind, name, payer = name } = opened.account;
       if (kind === "slots" && limit.cost < 0n) return refusal("INVALID_BODY", position);
       if (charges.some(({ account }) => account.name === name || account.payer === payer))
@@ -1014,7 +1098,7 @@ export class NaiveLimiter {
       if (isDuplicate && resized >= 0) return refusal("EVENT_CONFLICT", resized);
     }
     if (isDuplicate) {
-      const verdicts = charges.map((charge) => this.#repeat(charge, hold));
+      const verdicts = charges.map((charge) => this.#withBudget(charge, this.#repeat(charge, hold)));
       for (const { id, isElsewhere, savePeriods } of isDryRun ? [] : charges)
         if (isElsewhere && id?.state === "recorded") savePeriods?.(true);
       return { kind: "done", results: [], verdicts, time: now, replayed: false };
@@ -1034,6 +1118,8 @@ export class NaiveLimiter {
       if ((id || account.kind === "slots") && hold && holdExpiry(hold, now) <= now)
         return refusal("EXPIRY_PASSED", position);
     }
+    const nameless = charges.findIndex((charge) => this.#lacksName(charge, check));
+    if (nameless >= 0) return refusal("POLICY_CONFLICT", nameless);
     const settles =
       !hold &&
       deciding.some(({ id }) => id?.state === "held") &&
@@ -1142,7 +1228,13 @@ export class NaiveLimiter {
         this.#counters.moveHold(account.name, id.name, Math.max(id.hold.at, Math.min(until, closesAt)));
       return this.#verdict(charge, after ?? account, 0);
     });
-    return { kind: "done", results, verdicts, time: now, replayed: false };
+    const described = charges.map((charge, at) => this.#withBudget(charge, verdicts[at] as Verdict));
+    return { kind: "done", results, verdicts: described, time: now, replayed: false };
+  }
+
+  /** Adds the budget to the verdict of a call that counts nothing. */
+  #withBudget(charge: Charge, verdict: Verdict): Verdict {
+    return this.#meetBudgets(charge, false)?.describe(verdict, 0n, false) ?? verdict;
   }
 
   #repeat(charge: Charge, hold: Expiry | undefined): Verdict {
@@ -1182,7 +1274,14 @@ export class NaiveLimiter {
       if (id !== undefined) return { charge, wait, ...this.#book(charge, id, booking) };
       return { charge, wait, after: limit.cost === 0n ? account : account.charge(findAmount(charge)) };
     });
-    const isAllowed = steps.every(({ charge, wait }) => wait === 0 || !charge.isEnforced);
+    const budgets = steps.map((step) => {
+      const met = this.#meetBudgets(step.charge, !("isSkipped" in step));
+      if (!("isSkipped" in step)) met?.check(step.charge.limit, step.charge.id, check);
+      return met;
+    });
+    const isAllowed =
+      steps.every(({ charge, wait }) => wait === 0 || !charge.isEnforced) &&
+      budgets.every((met) => !met?.exceeded.length);
     for (const [position, step] of isAllowed ? steps.entries() : []) {
       const { value = 0n } = step.after;
       const overflows = value !== clamped(value);
@@ -1194,7 +1293,7 @@ export class NaiveLimiter {
     const results: Changed[] = [];
     const direct: DirectUsage[] = [];
     const created: string[] = [];
-    const verdicts = steps.map((step): Verdict => {
+    const verdicts = steps.map((step, position): Verdict => {
       const { charge, wait } = step;
       const { account: before, isEnforced, limit } = charge;
       const account = isAllowed ? step.after : before;
@@ -1211,6 +1310,14 @@ export class NaiveLimiter {
       if (!isDryRun) charge.savePeriods?.(isAllowed && !("isSkipped" in step));
       const isRefused = this.hasFewerGuesses && isEnforced && wait !== 0 && limit.cost > 0n;
       const needed = (step.after.value ?? 0n) - (before.value ?? 0n) + (charge.id?.hold?.hold?.by ?? 0n);
+      const met = budgets[position];
+      if (met !== undefined && isAllowed && !("isSkipped" in step))
+        this.#countLabels(charge, met, {
+          by: needed,
+          isHeld: "event" in step && step.event.isHeld,
+          isDryRun,
+        });
+      if (met?.exceeded.length) this.#refuseByBudget(charge, met, isDryRun);
       if (isRefused && account.reportRefusal?.(needed, isDryRun)) this.dueRefusals++;
       this.#note(`calls allowed by ${account.kind}`, isAllowed && limit.cost > 0n);
       this.#note(`calls refused by ${account.kind}`, isEnforced && wait !== 0);
@@ -1222,10 +1329,12 @@ export class NaiveLimiter {
       if (isAllowed && limit.cost > 0n) this.#noteMeasured(charge, by);
       this.#note("resets of a subject", check.resets === true);
       if (check.isUsage && wait !== 0) this.#reachedInEvents("usage above the limit");
-      return {
+      const verdict = {
         ...this.#verdict(charge, account, wait),
         ...(isAllowed && "event" in step && { event: step.event }),
       };
+      const mayWait = limit.at === undefined && (charge.id?.state !== "held" || check.hold !== undefined);
+      return met?.describe(verdict, limit.cost, mayWait) ?? verdict;
     });
     for (const key of created) {
       const counter = this.#counter(key);
@@ -1235,6 +1344,29 @@ export class NaiveLimiter {
     if (!isDryRun) this.#unsettled.created.push(...created);
     this.#unsettled.direct.push(...direct);
     return { kind: "done", results, verdicts, time: now, replayed: false };
+  }
+
+  #countLabels(
+    { account, id }: Charge,
+    met: MetBudgets,
+    { by, isHeld, isDryRun }: { readonly by: bigint; readonly isHeld: boolean; readonly isDryRun: boolean },
+  ): void {
+    const { labels } = met;
+    met.count(by, id?.name, isHeld);
+    if (id?.state === "held" && id.hold?.labels !== undefined)
+      this.#note(`settlements that ${`${labels}` === `${id.hold.labels}` ? "kept" : "changed"} a label`);
+    if (isDryRun) return;
+    if (id === undefined && labels !== undefined) this.#counters.addCheck(account.name, { labels, by });
+    if (by !== 0n || id !== undefined) met.reportThresholds();
+  }
+
+  #refuseByBudget({ account, limit, isEnforced }: Charge, met: MetBudgets, isDryRun: boolean): void {
+    const listed = this.#findOwner(account.name, this.#now)?.settings.labels;
+    const isUnlisted = met.exceeded.some(({ name }) => !mayHaveBudget(name, listed));
+    this.#note("checks refused by a budget whose name has left the list", isUnlisted);
+    this.#note("checks refused by a budget under a quota that is not enforced", !isEnforced);
+    this.#note("rules in a request refused by a budget", !("policy" in limit));
+    if (met.reportRefusal(limit.cost, isDryRun)) this.dueRefusals++;
   }
 
   #noteMeasured({ measure, account, isEnforced }: Charge, by: bigint): void {
@@ -1279,10 +1411,13 @@ export class NaiveLimiter {
 
   /** Reserves or records an event, in place of the hold that its ID has. Only usage can take a counter below 0. */
   #book(
-    { account, limit: { cost, label }, closesAt, measure }: Charge,
+    charge: Charge,
     { name: id, state, hold: old, at }: OpenId,
     { hold, isUsage }: CheckLimits,
   ): { readonly after: Account; readonly event: NonNullable<Verdict["event"]> } {
+    const { account, closesAt, measure } = charge;
+    const { cost, label } = charge.limit;
+    const labels = this.#meetBudgets(charge, true)?.labels;
     const time = this.#now;
     const reserved = old?.hold?.by;
     const value = (account.value ?? 0n) - (reserved ?? 0n);
@@ -1303,7 +1438,7 @@ export class NaiveLimiter {
           this.#reachedInEvents("checks that settled in an earlier period");
         // An expired hold that waits for its release does not pass on its label.
         const base = state === "held" ? counter : withoutId(counter, id);
-        return withLine(base, { id, at, label, by, requested: cost, reserved: settled, time });
+        return withLine(base, { id, at, label, labels, by, requested: cost, reserved: settled, time });
       }
       this.#reachedInEvents(
         wanted > closesAt ? "holds cut short by the closing of their period" : "checks that reserved",
@@ -1314,6 +1449,7 @@ export class NaiveLimiter {
         at: Math.min(wanted, closesAt),
         hold: { id, by },
         eventAt: at,
+        labels,
         ...(label && { label }),
       };
       return { ...counter, ids: [...ids, id], holds: [...holds, made] };
@@ -1462,6 +1598,7 @@ export class NaiveLimiter {
       isExpired: placed.isExpired,
       isElsewhere: placed.isElsewhere,
       measure: settings.measure,
+      period: placed.period,
       savePeriods: placed.save,
     };
   }

@@ -34,7 +34,9 @@ export function isConsistent({
   windowMs,
   blockMs,
   measure,
+  labels,
 }: PolicySettings): boolean {
+  if (labels !== undefined && (unit === undefined || measure !== undefined)) return false;
   if (blockMs !== undefined && windowMs === undefined) return false;
   if (burst !== undefined && algorithm !== "bucket") return false;
   if (anchor !== undefined && !["week", "month", "year"].includes(unit ?? "")) return false;

@@ -25,6 +25,7 @@ import {
 import { RULES } from "../../../../src/state-machine/storage/rules/rule-rows.ts";
 import { cases, least, ownSeed } from "../../../support/cases.ts";
 import {
+  extremeBudgetCommand,
   extremeErasureCommand,
   extremeLimiterCommand,
   extremePlanCommand,
@@ -67,7 +68,7 @@ function applyTwice(table: MemoryTable, command: Command, head: Omit<Payload, "i
   const [first, second] = outcomes.map((one) => (one as { outcome: Outcome }).outcome);
   if (second?.replayed) expect(second).toEqual({ ...first, replayed: true });
   if (first?.kind !== "done") return 0;
-  if (first.encoded !== undefined && operation.kind === "policy")
+  if (first.encoded !== undefined && !first.replayed && operation.kind === "policy")
     expect(decodeRuleResult(operation, first.encoded).after).toEqual(
       table.clone().rows(RULES).policy(operation.name)?.settings,
     );
@@ -174,6 +175,33 @@ it("never throws for extreme erasures or new expiries among other commands, and 
   });
   await fc.assert(property, { seed: SEED, numRuns: cases(150) });
   expect(checks).toBeGreaterThan(least(40));
+});
+
+it("never throws for extreme labels or budgets, and reaches the same state with cold caches", async () => {
+  let checks = 0;
+  const commands = fc.oneof(
+    { weight: 12, arbitrary: extremeBudgetCommand },
+    extremeErasureCommand,
+    extremePlanCommand,
+  );
+  const history = fc.array(fc.tuple(commands, fc.constantFrom(1, 1, 2, 3, 2 ** 32)), {
+    maxLength: 60,
+    size: "max",
+  });
+  const property = fc.property(history, fc.boolean(), (steps, enforce) => {
+    const table = new MemoryTable();
+    const operation = putPolicy("p", { max: INT64_MAX, unit: "month", enforce, labels: ["a"] });
+    applyTwice(table, { operation }, { format: 12, time: 1 });
+    for (const [drawn, time] of steps) {
+      const command = withCurrentSerial(table, drawn);
+      const restarted = table.clone();
+      checks += applyTwice(table, command, { format: 12, time });
+      applyTwice(restarted, command, { format: 12, time });
+      expect(restarted.digestOfRows()).toBe(table.totals().digest);
+    }
+  });
+  await fc.assert(property, { seed: SEED, numRuns: cases(150) });
+  expect(checks).toBeGreaterThan(least(100));
 });
 
 it("never throws for extreme lockout durations or permanent concurrency slots", async () => {

@@ -14,6 +14,7 @@ import {
   OFFSET_SUFFIX,
 } from "../../../../src/state-machine/storage/working-set/limit-state-rows.ts";
 import { sized, slowCases } from "../../../support/cases.ts";
+import { budgetHistory } from "../../generators/budget-commands.ts";
 import { clawbackHistory } from "../../generators/clawback-commands.ts";
 import { SMALL, WIDE, withRetries } from "../../generators/commands.ts";
 import { dropHistory } from "../../generators/drop-commands.ts";
@@ -28,8 +29,10 @@ import { namedPeriodHistory, slipHistory } from "../../generators/slip-commands.
 import { webhookHistory } from "../../generators/webhook-commands.ts";
 import { MemoryDisk } from "../../kits/memory-disk.ts";
 import { applyBoth } from "../../model/apply-both.ts";
+import { auditBudgets } from "../../model/budget-audit.ts";
 import { storedOrder } from "../../model/expiry-order.ts";
 import { withWorkLimits } from "../../model/expiry-trace.ts";
+import { BUDGET_CASES, RARE_BUDGET_CASES } from "../../model/naive-budgets.ts";
 import { DROP_CASES, RARE_DROP_CASES } from "../../model/naive-drops.ts";
 import { ERASURE_CASES } from "../../model/naive-erasure.ts";
 import {
@@ -132,7 +135,8 @@ function expectAgreement(
     const where = `seed ${seed}, entry ${at}`;
     expect(bareOutcomes(payload.items, outcomes), where).toEqual(expected);
     if (prng.chance(0.2)) expectSameRules(table, model, where);
-    if (at % 3 === 2) expect(audit.inspect(table, model), where).toEqual([]);
+    if (at % 3 === 2)
+      expect([...audit.inspect(table, model), ...auditBudgets(table, model)], where).toEqual([]);
     if (prng.chance(0.5)) flushes.next();
     if (!prng.chance(0.05)) continue;
     for (let ended = 0; ended < 2;) if (flushes.next().value === "ended") ended++;
@@ -347,6 +351,16 @@ describe("the limiter", () => {
       expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, measureHistory);
     expect(
       [...MEASURE_CASES, ...RARE_MEASURE_CASES].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("matches the reference model with labels and budgets, in logs of version 12 that continue in version 13", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(16, 200); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, budgetHistory);
+    expect(
+      [...BUDGET_CASES, ...RARE_BUDGET_CASES, "events dropped"].filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });
