@@ -2,6 +2,7 @@
 
 import { Prng } from "../../src/base/index.ts";
 import type { Command, Operation, Outcome } from "../../src/state-machine/index.ts";
+import { BudgetDrawer } from "../state-machine/generators/budget-commands.ts";
 import { ClawbackDrawer } from "../state-machine/generators/clawback-commands.ts";
 import { JOB_POLICIES, JobDrawer } from "../state-machine/generators/job-commands.ts";
 import { MeasureDrawer } from "../state-machine/generators/measure-commands.ts";
@@ -34,6 +35,9 @@ export class PlanClients {
   readonly #refusals: RefusalDrawer | undefined;
   readonly #slips: SlipDrawer | undefined;
   readonly #measures: MeasureDrawer | undefined;
+  readonly #budgets: BudgetDrawer | undefined;
+  /** Shows that the cluster has version 13, and so accepts labels. */
+  #hasBudgets = false;
   /** Shows that the cluster has version 12. A run lasts less than a day, so an earlier check would store the only period. */
   #hasRebilled = false;
   readonly #jobs: JobDrawer | undefined;
@@ -55,6 +59,9 @@ export class PlanClients {
       : undefined;
     this.#slips = options.profile.slips ? new SlipDrawer(options.prng) : undefined;
     this.#measures = options.profile.measures ? new MeasureDrawer(options.prng) : undefined;
+    this.#budgets = options.profile.budgets
+      ? new BudgetDrawer(new Prng(options.prng.between(1, 1e9)), STEP_MS)
+      : undefined;
     this.#jobs = options.profile.jobs ? new JobDrawer(options.prng) : undefined;
     this.#missing = new Set([...this.#drawer.setup(), ...(this.#jobs ? JOB_POLICIES : [])]);
   }
@@ -73,7 +80,10 @@ export class PlanClients {
     queue.after(prng.real() * PAUSE_MS_MAX, () => this.#next());
     const operation =
       this.#missing.size > 0 ? prng.pick([...this.#missing]) : this.#drawer.drawInFormat6(this.#time);
-    this.#send(this.#safeDefaults ? withFlags(prng, operation) : operation);
+    this.#send(
+      this.#safeDefaults ? withFlags(prng, operation) : operation,
+      this.#hasBudgets ? this.#budgets : undefined,
+    );
     for (const clawback of this.#clawbacks?.follow(operation) ?? [])
       limiters.write({ operation: clawback }, () => undefined);
     if (this.#safeDefaults !== undefined && this.#missing.size === 0 && prng.chance(0.3))
@@ -86,17 +96,26 @@ export class PlanClients {
       this.#send(this.#slips.drawNamed(this.#time));
     if (this.#missing.size === 0) for (const one of this.#refusals?.draw() ?? []) this.#send(one);
     if (this.#jobs !== undefined && this.#missing.size === 0) this.#send(this.#jobs.draw(true));
+    if (this.#budgets !== undefined && this.#missing.size === 0)
+      for (const one of this.#drawBudgeted(this.#budgets)) this.#send(one);
   }
 
-  #send(drawn: Operation): void {
+  #drawBudgeted(drawer: BudgetDrawer): Operation[] {
+    if (this.#hasBudgets) return [...drawer.draw(this.#time), ...drawer.draw(this.#time)];
+    return this.#options.prng.chance(0.1) ? [...drawer.drawUnlabelled(this.#time), ...drawer.setup()] : [];
+  }
+
+  #send(drawn: Operation, labeller?: BudgetDrawer): void {
     const { limiters } = this.#options;
-    const operation = this.#measures?.adapt(drawn) ?? drawn;
+    const measured = this.#measures?.adapt(drawn) ?? drawn;
+    const operation = labeller?.adapt(measured) ?? measured;
     const done = (outcome?: Outcome): void => {
       if (outcome?.kind !== "done") return;
       this.#missing.delete(drawn);
       this.#drawer.credits.observe(operation, outcome);
       this.#safeDefaults?.observe(outcome);
       this.#slips?.observe(outcome);
+      this.#hasBudgets ||= operation.kind === "budget";
       this.#hasRebilled ||= operation.kind === "rebill";
       this.#jobs?.observe(outcome);
       this.#time = outcome.time ?? this.#time;

@@ -141,6 +141,8 @@ export interface Profile {
   readonly dropsEvents: boolean;
   /** With `billers`, the quotas of plan-clients.ts count distinct IDs and peaks. */
   readonly measures: boolean;
+  /** With `billers`, the calls of plan-clients.ts have labels, and their subjects have budgets. */
+  readonly budgets: boolean;
   /** With `billers`, clients retry jobs, check seats, and set stock that has holds. */
   readonly jobs: boolean;
   /** With `billers`, the webhook is added this late, and posts its backlog concurrently to a receiver that seldom fails. */
@@ -249,6 +251,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     refusals: false,
     dropsEvents: false,
     measures: false,
+    budgets: false,
     jobs: false,
     webhookAfterMs: 0,
     erasures: false,
@@ -423,6 +426,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
     refusals: seed > HUNTING_SEEDS && seed % 6 === 1,
     dropsEvents: seed > HUNTING_SEEDS && seed % 7 === 5,
     measures: seed > 2 * HUNTING_SEEDS && seed % 5 === 0,
+    budgets: seed > 2 * HUNTING_SEEDS && seed % 5 === 1,
     jobs: seed > HUNTING_SEEDS,
   };
 }

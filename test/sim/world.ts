@@ -6,6 +6,7 @@ import type { Member, SnapshotMeta } from "../../src/raft/index.ts";
 import { startAccessChanges } from "./access-changes.ts";
 import { Announcer } from "./announcer.ts";
 import { Billing } from "./billing.ts";
+import { budgetsHold } from "./checkers/budgets-hold.ts";
 import { CommittedLog } from "./checkers/committed-log.ts";
 import { converged, isOne } from "./checkers/converges.ts";
 import { exactlyOnce } from "./checkers/exactly-once.ts";
@@ -293,6 +294,7 @@ export class World {
       watchers.push((_, executions) => this.#erasures.checker.applied(executions));
       watchers.push((payload, executions) => this.#billers.checker.applied(payload, executions));
     }
+    if (this.profile.budgets) watchers.push(budgetsHold((name) => this.modelCases.add(name)));
     const reference: Reference = new Reference(this.#log, limits, watchers);
     return all([
       ...extra,

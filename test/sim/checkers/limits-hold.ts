@@ -19,6 +19,7 @@ import {
 } from "../../../src/state-machine/index.ts";
 import { changesQuota } from "../../state-machine/generators/credit-commands.ts";
 import { isJobChange } from "../../state-machine/generators/job-commands.ts";
+import { auditBudgets } from "../../state-machine/model/budget-audit.ts";
 import type { ExpiryTrace, Release, TracedPayload } from "../../state-machine/model/expiry-trace.ts";
 import {
   BLOCK_CASES,
@@ -214,7 +215,7 @@ export class LimitsHold {
 
   /**
    * Replays the log through the model, and compares each read with the model at its index. Returns the final state.
-   * @param table - the state after the last entry, whose plans, grants and notices are audited.
+   * @param table - the state after the last entry, whose plans, grants, budgets and notices are audited.
    * @param saw - gets each case that the model reaches.
    */
   ended(table?: WorkingSet, saw?: (name: string) => void): NaiveLimiter {
@@ -257,7 +258,9 @@ export class LimitsHold {
     }
     checkReadsBefore(Number.POSITIVE_INFINITY);
     const [problem] =
-      table === undefined || !model.limiter.isExact ? [] : new PlanAudit().inspect(table, model);
+      table === undefined || !model.limiter.isExact
+        ? []
+        : [...new PlanAudit().inspect(table, model), ...auditBudgets(table, model)];
     if (problem !== undefined) throw new Violation("limits match the model", problem);
     return model.limiter;
   }

@@ -82,6 +82,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   refusals: { refusals: false },
   dropsEvents: { dropsEvents: false },
   measures: { measures: false },
+  budgets: { budgets: false },
   jobs: { jobs: false },
   webhookAfterMs: "size",
   erasures: { erasures: false },
