@@ -254,6 +254,12 @@ describe("a budget", () => {
     expect(["total", "project=web", "key=k1"].map((name) => node.sum(name)[0])).toEqual([0n, 6n, 4n]);
   });
 
+  it("allows a refund that leaves it overdrawn", () => {
+    const node = new BudgetNode({ "key=k1": 5n });
+    node.use("a", 20n, WEB);
+    expect(node.spend(-2n).budget).toMatchObject({ used: 18n, isExceeded: false });
+  });
+
   it.each(["total", "key=k1"])("stays spent after a reset and a grant: %s", (name) => {
     const node = new BudgetNode({ [name]: 10n });
     node.use("a", 11n, WEB);

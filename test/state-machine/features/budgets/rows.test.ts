@@ -128,6 +128,14 @@ describe("a subject with many keys", () => {
   });
 });
 
+it("a subject keeps its budgets if its first call after a restart is dated 1970", () => {
+  const node = new Node();
+  node.apply([budget("total", { max: 0n })]);
+  node.restart();
+  const dated = call(1n, { key: null, project: null }, { event: "a", at: 0 });
+  expect(node.apply([dated, spend("k")])).toEqual([false, false]);
+});
+
 it("an event whose labels an earlier event has takes 4 bytes more for two labels", () => {
   const [plain = 0, labelled = 0] = [{}, { key: "k".repeat(64), project: "web" }].map(
     (values: Record<string, string>) => {
