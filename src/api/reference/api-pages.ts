@@ -75,6 +75,15 @@ export const FEATURE_PAGES: readonly FeaturePage[] = [
     tags: ["Metering"],
   },
   {
+    file: "docs/reference/api-budgets.md",
+    title: "HTTP API: budgets",
+    readers: "clients",
+    paths: /^\/v1\/policies\/.*\/budgets\b/,
+    introduction:
+      "A budget caps a part of a subject's usage, such as that of one project. [Checks](#post-v1limit) and " +
+      "[usage events](#post-v1usage) name their parts in `labels`.",
+  },
+  {
     file: "docs/reference/api-grants.md",
     title: "HTTP API: grants and overage",
     readers: "clients",

@@ -255,6 +255,7 @@ describe("the API reference", () => {
     ["get-v1policiespolicygate", "limits"],
     ["put-v1policiespolicy", "policies"],
     ["get-v1policiespolicysubjectssubjectgrants", "grants"],
+    ["get-v1policiespolicysubjectssubjectbudgets", "budgets"],
     ["usagerow", "usage"],
     ["closedperiod", "webhooks"],
   ])("has the section #%s on the page of its feature, api-%s", async (id, page) => {
