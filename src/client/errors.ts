@@ -1,6 +1,7 @@
 /** The errors of a call. Each says whether anything may have changed. */
 
 import type { ErrorCode, ErrorOutcome } from "../base/index.ts";
+import type { CallBudget } from "./encoding/wire.ts";
 
 /**
  * The server's error codes, plus two that only the client reports: no node could be reached, or the response did not
@@ -66,6 +67,8 @@ export class Refused extends RaftallyError {
   readonly expired: boolean | undefined;
   /** `recorded` if a hold, a reservation or a release was refused because its ID is recorded: the order or job is done. */
   readonly state: "recorded" | undefined;
+  /** Set for LIMIT_REACHED if a budget has refused a resize. */
+  readonly budget: CallBudget | undefined;
 
   constructor(
     code: FailureCode,
@@ -76,6 +79,7 @@ export class Refused extends RaftallyError {
     prefixes?: readonly string[],
     expired?: boolean,
     state?: "recorded",
+    budget?: CallBudget,
   ) {
     super(code, detail, attempts);
     this.position = position;
@@ -83,6 +87,7 @@ export class Refused extends RaftallyError {
     this.prefixes = prefixes;
     this.expired = expired;
     this.state = state;
+    this.budget = budget;
   }
 }
 

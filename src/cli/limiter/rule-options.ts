@@ -61,7 +61,9 @@ export function givenFields<Scope extends FieldScope>(
   scope: Scope,
   values: Record<FieldName<Scope>, unknown>,
 ) {
-  return omitUndefined(mapFields(scope, (name) => values[name])) as Partial<PolicySettings>;
+  return omitUndefined(mapFields(scope, (name) => values[name])) as Partial<
+    Pick<PolicySettings, FieldName<Scope>>
+  >;
 }
 
 export const NEW_PERIOD: Option<boolean> = toggle(

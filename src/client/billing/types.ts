@@ -1,5 +1,6 @@
 /** The arguments and results of `client.usage`. */
 
+import type { Labels } from "../budgets/labels.ts";
 import type { Int64 } from "../encoding/checks.ts";
 import type * as wire from "../encoding/wire.ts";
 import type { CallOptions } from "../types.ts";
@@ -10,7 +11,7 @@ export interface UsageEvent {
   readonly subject: string;
   /**
    * The amount that was used, 1 by default. For the measure `peak`, this is the reading. A negative amount is a refund, and needs
-   * `at`. Give it the `label` of its event.
+   * `at`. Give it the `label` and the `labels` of its event.
    */
   readonly by?: Int64;
   /** For a sliding window or a bucket: the reserved cost, above which `by` counts. An earlier event of the list must settle the ID. */
@@ -22,6 +23,8 @@ export interface UsageEvent {
   readonly event: string;
   /** At most 64 bytes, such as a model's name. The default is the label of the reservation. */
   readonly label?: string | undefined;
+  /** The event counts in the budgets of these labels, which never refuse it. A settlement also keeps the other labels of its hold. */
+  readonly labels?: Labels | undefined;
   /** When the event happened; now by default. To settle a reservation, pass the `at` of its result, or `limits[i].at` for a list. */
   readonly at?: string | Date | undefined;
   /** With `current`, an event whose period is closed, but has not expired, counts in the running period. A `measure` ignores this. */
@@ -33,8 +36,13 @@ export interface UsageQuery extends CallOptions {
   readonly policy: string;
   /** Selects one subject. The `read` permission for the prefix `POLICY:SUBJECT:` is then enough. */
   readonly subject?: string | undefined;
-  /** Divides each row into `parts`. A part without a `label` or `day` has the rest of `used`. The parts of a peak are its rises. */
-  readonly groupBy?: "label" | "day" | undefined;
+  /**
+   * Divides each row into `parts`. A part without a `label` or `day` has the rest of `used`. The parts of a peak are its rises.
+   * `labels.NAME` divides by a named label, whose value becomes the part's `label`.
+   */
+  readonly groupBy?: "label" | "day" | `labels.${string}` | undefined;
+  /** Reads the further parts of one row: pass its `nextParts`, with the same `policy` and `groupBy`. */
+  readonly partsAfter?: string | undefined;
   /** Each subject's current period (the default), or the period before it. */
   readonly period?: "current" | "previous";
   /** Takes this time as the current time. */
@@ -51,7 +59,7 @@ export interface UsageQuery extends CallOptions {
   readonly cursor?: string | undefined;
 }
 
-export interface UsageListQuery extends UsageQuery {
+export interface UsageListQuery extends Omit<UsageQuery, "partsAfter"> {
   /** Receives each warning once, before the rows of its page. Throw to stop. It replaces `console.warn` and `PeriodsExpired`. */
   readonly onWarning?: (warning: wire.Warning) => void;
 }

@@ -90,6 +90,7 @@ const NAMES: Readonly<Record<string, string>> = {
   policies: "the name of a policy",
   subjects: "the subject",
   grants: "the ID of a grant",
+  budgets: "the name of a budget",
   plans: "the name of a plan",
   webhooks: "the name of a webhook",
 };

@@ -160,6 +160,30 @@ export const voidGrant: Endpoint<wire.GrantChange, "rebill" | "dryRun"> = /* @__
   { query: { rebill: FLAG, dryRun: FLAG } },
 );
 
+export const putBudget: Endpoint<wire.BudgetChange, "dryRun" | "max"> = /* @__PURE__ */ write(
+  "PUT /v1/policies/:policy/subjects/:subject/budgets/:budget",
+  wire.BudgetChange,
+  { query: { dryRun: FLAG }, body: { max: AMOUNT } },
+);
+
+export const deleteBudget: Endpoint<object, "dryRun"> = /* @__PURE__ */ write(
+  "DELETE /v1/policies/:policy/subjects/:subject/budgets/:budget",
+  {},
+  { query: { dryRun: FLAG } },
+);
+
+export const listBudgets: Endpoint<wire.Budgets, "limit" | "name"> = /* @__PURE__ */ read(
+  "GET /v1/policies/:policy/subjects/:subject/budgets",
+  wire.Budgets,
+  { query: { limit: COUNT, name: STRING } },
+);
+
+export const listPolicyBudgets: Endpoint<wire.PolicyBudgets, "limit"> = /* @__PURE__ */ read(
+  "GET /v1/policies/:policy/budgets",
+  wire.PolicyBudgets,
+  { query: { limit: COUNT } },
+);
+
 export const rebillSubject: Endpoint<wire.RebilledRow, "at" | "force" | "dryRun"> = /* @__PURE__ */ step(
   "POST /v1/policies/:policy/subjects/:subject/rebill",
   wire.RebilledRow,

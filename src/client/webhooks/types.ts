@@ -8,9 +8,11 @@ export interface WebhookPatch {
   readonly url?: string | undefined;
   /** How many closed periods are posted at once: 1 to 32. A new webhook has 1 by default. */
   readonly concurrency?: number | undefined;
+  /** Divides each closed period into `parts` by the `label` of its events (the default), or by the named label NAME. */
+  readonly groupBy?: "label" | `labels.${string}` | undefined;
 }
 
-export interface AddWebhookOptions extends ChangeOptions, Pick<WebhookPatch, "concurrency"> {
+export interface AddWebhookOptions extends ChangeOptions, Omit<WebhookPatch, "url"> {
   /** `default` by default. */
   readonly name?: string | undefined;
   /** The webhook gets the notices from this timestamp on, and the periods that end after it. Required while an ended period is open. */
