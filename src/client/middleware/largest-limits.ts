@@ -13,9 +13,13 @@ interface Seen {
   smaller?: { verdict: LimitVerdict; readonly sinceMs: number } | undefined;
 }
 
-/** Credit can make `remaining` exceed the limit. */
-function sizeOf({ enforce, limit, remaining }: LimitVerdict): number {
-  return enforce === false ? Infinity : Number(greater(limit, remaining));
+/** Credit can make the remaining amount exceed the limit. */
+function findCapacity({ limit, remaining, quotaRemaining = remaining }: LimitVerdict): bigint {
+  return greater(limit, quotaRemaining);
+}
+
+function sizeOf(verdict: LimitVerdict): number {
+  return verdict.enforce === false ? Infinity : Number(findCapacity(verdict));
 }
 
 export class LargestLimits {
@@ -24,8 +28,8 @@ export class LargestLimits {
   note(policy: string, verdict: LimitVerdict): void {
     const size = sizeOf(verdict);
     const seen = this.#policies.get(policy);
-    // The limit of a blocked subject says nothing about the others.
-    if (size === 0) return;
+    // The limit of a blocked subject says nothing about the others, and a budget's refusal hides `enforce`.
+    if (size === 0 || verdict.budget?.allowed === false) return;
     if (seen === undefined) this.#policies.set(policy, { largest: verdict });
     else if (size >= sizeOf(seen.largest)) [seen.largest, seen.smaller] = [verdict, undefined];
     else {
@@ -42,7 +46,7 @@ export class LargestLimits {
       const largest = this.#policies.get(policy)?.largest;
       if (largest === undefined) return [];
       const { enforce, windowMs } = largest;
-      const limit = greater(largest.limit, largest.remaining);
+      const limit = findCapacity(largest);
       const unused = { allowed: true, exceeded: false, limit, used: 0n, remaining: limit, retryAfterMs: 0 };
       const window = windowMs !== undefined && { windowMs, resetAfterMs: windowMs };
       return [{ ...unused, ...window, ...(enforce === false && { enforce }) }];

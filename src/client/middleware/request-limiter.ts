@@ -7,8 +7,9 @@ import { describeType, type Int64, int64, milliseconds } from "../encoding/check
 import { CALLBACK, CHECKED_LATER, DEFINED, type Fields, Shape } from "../encoding/shape.ts";
 import { RaftallyError, Refused } from "../errors.ts";
 import type { LimitResult, LimitVerdict } from "../limiter/limit.ts";
-import { type CheckOutcome, CheckQueue } from "./check-queue.ts";
+import { type CheckOutcome, CheckQueue, type Demand } from "./check-queue.ts";
 import type { Lease } from "./lease.ts";
+import { parseLabels, type RequestLabels } from "./request-labels.ts";
 import { outliveRequest } from "./response-end.ts";
 
 type FromRequest<Args extends unknown[], T> = (...args: Args) => T | Promise<T>;
@@ -22,6 +23,11 @@ export interface RateLimitOptions<Args extends unknown[], Reply> {
   readonly subject: FromRequest<Args, Subject>;
   /** How much a request uses: 0 or more, 1 by default. */
   readonly cost?: Int64 | FromRequest<Args, Int64>;
+  /**
+   * The request's labels, such as its project and API key, whose budgets it must fit. Null means none, and an undefined value omits
+   * its name. A value that is empty or exceeds 64 bytes is an error, and so is omitting a name that the policy lists.
+   */
+  readonly labels?: FromRequest<Args, RequestLabels | null | undefined>;
   /** A request for which this returns true is served without a check. */
   readonly skip?: FromRequest<Args, boolean>;
   /**
@@ -54,6 +60,7 @@ const FIELDS: Fields<RateLimitOptions<[], unknown>> = {
   policy: CHECKED_LATER,
   subject: CHECKED_LATER,
   cost: DEFINED,
+  labels: CALLBACK,
   skip: CALLBACK,
   fail: {
     expected: '"open", "closed" or "local"',
@@ -128,15 +135,11 @@ export function requestLimiter<Args extends unknown[]>(
       throw error;
     }
   };
-  const check = async (
-    names: readonly string[],
-    who: string,
-    amount: bigint,
-    args: Args,
-  ): Promise<Decision> => {
-    const checking = queue.check(names, who, amount);
+  const check = async (demand: Demand, args: Args): Promise<Decision> => {
+    const names = demand.policies;
+    const checking = queue.check(demand);
     if (ISOLATES_REQUESTS && queue.hasSlots(names)) outliveRequest(args, checking);
-    const outcome = amount === 0n ? refuseMeasure(await checking) : await checking;
+    const outcome = demand.cost === 0n ? refuseMeasure(await checking) : await checking;
     return outcome.lease ? decideWithSlot(outcome, outcome.lease, names, args) : decide(outcome, names, args);
   };
   const missingSubject = sharedSubject();
@@ -150,9 +153,12 @@ export function requestLimiter<Args extends unknown[]>(
     if (amount < 0n) throw new RangeError("cost must not be negative");
     const returned = subject(...args);
     const who = formatSubject(isPromise(returned) ? await returned : returned) || missingSubject(names);
-    if (identify === undefined) return check(names, who, amount, args);
-    const key = JSON.stringify([`${amount}`, who, ...[...names].sort()]);
-    return checkOnce(identify(...args), key, () => check(names, who, amount, args));
+    const given = options.labels?.(...args);
+    const labels = parseLabels(isPromise(given) ? await given : given);
+    const demand = { policies: names, subject: who, labels, cost: amount };
+    if (identify === undefined) return check(demand, args);
+    const key = JSON.stringify([`${amount}`, who, labels, ...[...names].sort()]);
+    return checkOnce(identify(...args), key, () => check(demand, args));
   };
 }
 
