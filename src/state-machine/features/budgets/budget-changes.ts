@@ -2,6 +2,7 @@
 
 import { TOTAL_BUDGET } from "../../../base/index.ts";
 import { labelName } from "../../labels.ts";
+import { createBudget } from "../../storage/period-rows/budget-rows.ts";
 import { PERIODS } from "../../storage/period-rows/period-rows.ts";
 import { isSubjectOutdated, isWideSubject } from "../../storage/rules/ip-subjects.ts";
 import { RULES } from "../../storage/rules/rule-rows.ts";
@@ -47,7 +48,7 @@ export function decideBudget(workingSet: WorkingSet, operation: PutBudget): Deci
     if (!hasChanged) return;
     const { totals } = transaction;
     if (!policy.hasBudgets) rules.putPolicy(totals, policy.name, { ...policy, hasBudgets: true });
-    periods.putBudget(totals, owner, name, after && { name, settings: after, notified: undefined });
+    periods.putBudget(totals, owner, name, after && createBudget(name, after));
     recordChange(transaction, { kind: "budget", policies: [policy.name], subject, name, before, after });
   };
   return { before, after, hasChanged, store };

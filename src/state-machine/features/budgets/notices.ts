@@ -23,8 +23,10 @@ export function findBudgetNotices(
   refused?: bigint,
 ): Change | undefined {
   const { budget, used } = met;
-  const { max, notifyAt } = budget.settings;
-  if ((notifyAt ?? refused) === undefined || time < period.from || time >= period.until) return undefined;
+  const { max } = budget.settings;
+  const mayNotify =
+    refused !== undefined || (budget.notifiesFrom !== undefined && used >= budget.notifiesFrom);
+  if (!mayNotify || time < period.from || time >= period.until) return undefined;
   const before = budget.notified?.period === period.name ? budget.notified : undefined;
   const reportsRefusal = refused !== undefined && before?.hasRefused !== true && isSpent(met, refused);
   if (refused !== undefined && !reportsRefusal) return undefined;
@@ -47,16 +49,14 @@ export function findBudgetNotices(
   };
 }
 
-const NONE: readonly number[] = [];
-
-/** The thresholds above `notified` that the usage has reached. Every call asks, and nearly always the first comparison decides. */
+/** The thresholds above `notified` that the usage has reached. */
 function listReached({ budget: { settings }, used }: MetBudget, notified: number): readonly number[] {
-  const { max, notifyAt = NONE } = settings;
-  let reached = NONE;
+  const { max, notifyAt = [] } = settings;
+  const reached: number[] = [];
   for (const percent of notifyAt) {
     if (percent <= notified) continue;
     if (100n * used < BigInt(percent) * max || max === 0n) break;
-    reached = [...reached, percent];
+    reached.push(percent);
   }
   return reached;
 }

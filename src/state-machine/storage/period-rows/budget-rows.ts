@@ -28,11 +28,19 @@ export interface Budget {
   readonly settings: BudgetSettings;
   /** A change of the settings removes this. */
   readonly notified: Notified | undefined;
+  /** No lower usage reaches a threshold. It is not stored, and saves each call two multiplications of bigints. */
+  readonly notifiesFrom: bigint | undefined;
+}
+
+export function createBudget(name: string, settings: BudgetSettings, notified?: Notified): Budget {
+  const percent = settings.notifyAt?.[0];
+  const notifiesFrom = percent === undefined ? undefined : (BigInt(percent) * settings.max) / 100n;
+  return { name, settings, notified, notifiesFrom };
 }
 
 const NOTIFIED = tuple<Notified>({ period: TEXT, percent: COUNT, hasRefused: FLAG });
 
-const BUDGET_BYTES = 240;
+const BUDGET_BYTES = 256;
 /** The share of the working set's memory for the cache. The default of 128 MiB then covers 50,000 budgets. */
 const CACHE_SHARE = 1 / 8;
 
@@ -98,9 +106,5 @@ function encodeBudget({ settings, notified }: Budget): wire.Wire {
 }
 
 function decodeBudget(name: string, [settings, notified]: readonly unknown[]): Budget {
-  return {
-    name,
-    settings: BUDGET_SETTINGS.decode(settings),
-    notified: wire.decodeOptional(notified, NOTIFIED.decode),
-  };
+  return createBudget(name, BUDGET_SETTINGS.decode(settings), wire.decodeOptional(notified, NOTIFIED.decode));
 }

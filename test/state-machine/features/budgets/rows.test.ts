@@ -152,6 +152,24 @@ it("an event whose labels an earlier event has takes 4 bytes more for two labels
   expect(labelled - plain).toBe(4);
 });
 
+it("damage to any column of a sum changes the row's hash, or makes the row unreadable", () => {
+  const hash = (...columns: unknown[]) => {
+    const row = LABEL_SUMS.decode(columns);
+    return row && LABEL_SUMS.hash(row);
+  };
+  const columns = [JANUARY, "key=k", "-5", "3", 1];
+  const damages = [
+    [0, "p:"],
+    [1, "key=l"],
+    [2, "5"],
+    [3, "4"],
+    [4, 2],
+  ] as const;
+  const hashes = damages.map(([at, value]) => hash(...columns.with(at, value)));
+  expect(new Set([hash(...columns), undefined, ...hashes]).size).toBe(7);
+  for (const amount of ["03", "3.5", "", 3]) expect(hash(...columns.with(3, amount))).toBeUndefined();
+});
+
 it.each([1, 2, 3, 4])(
   "sums and statements match the calls, whatever is cached or flushed: seed %i",
   (seed) => {
