@@ -6,8 +6,7 @@ import { type Labels, labelValueProblem, toLabels } from "../../state-machine/in
 import { checkedString, integerText } from "./fields.ts";
 import { describeJson, NumberToken } from "./json.ts";
 
-export const LABEL_NAME_FORM: string =
-  "must have 1 to 32 lowercase letters, digits or underscores, and begin with a letter";
+const LABEL_NAME_FORM = "must have 1 to 32 lowercase letters, digits or underscores, and begin with a letter";
 
 export const labelName: z.ZodType<string> = checkedString(
   (name) => (LABEL_NAME.test(name) ? undefined : LABEL_NAME_FORM),
@@ -25,7 +24,7 @@ function readLabels(
   for (const name in given) {
     if (++names > NAMED_LABELS_MAX) return { message: `must have at most ${NAMED_LABELS_MAX} names` };
     if (!LABEL_NAME.test(name))
-      return { message: `has a name that ${LABEL_NAME_FORM}; got ${describeJson(name)}` };
+      return { message: `has ${describeJson(name)} as a name, but a name ${LABEL_NAME_FORM}` };
     const value: unknown = given[name as keyof object];
     const text = typeof value === "string" || value === null ? value : integerText(value);
     if (text === undefined)
