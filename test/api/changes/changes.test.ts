@@ -136,6 +136,14 @@ describe.for([
     const record = { subject: "eve", before: { blockedUntil: iso(START + 3_600_000) } };
     expect(await api.changes("?kind=reset")).toMatchObject(isRecorded ? [record] : []);
   });
+
+  it(`that is not enforced is recorded if it lifts a block that would return: ${isRecorded}`, async () => {
+    const api = await startShortLimits();
+    for (const subject of ["eve", "eve"]) await api.limit({ policy: "login", subject });
+    await api.patch("login", { enforce: false });
+    await api.ok("POST", "/v1/policies/login/subjects/eve/reset");
+    expect(await api.changes("?kind=reset")).toHaveLength(isRecorded ? 1 : 0);
+  });
 });
 
 describe("the header Raftally-Reason", () => {

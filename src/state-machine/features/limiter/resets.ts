@@ -10,8 +10,9 @@ import type { Outcome, Verdict } from "../../types.ts";
 import { EntryState } from "../books/entry-state.ts";
 import type { ChangedValue } from "../changes/codec.ts";
 import { recordChange } from "../changes/records.ts";
+import { Block } from "./block.ts";
 import { decide } from "./check.ts";
-import type { Limit } from "./types.ts";
+import { type Limit, limitKey } from "./types.ts";
 
 /** Calls `reset`, and records its effect on each of `limits` that needs a record. */
 export function recordResets(
@@ -25,23 +26,27 @@ export function recordResets(
   const candidates = limits.flatMap((limit, position) => {
     if (!("policy" in limit)) return [];
     const { unit, blockMs } = rules.policy(limit.policy)?.settings ?? {};
-    const needsRecord = hasReason || takesAnchor(unit);
     const mayLiftBlock = behavior.recordsExplainedResets && blockMs !== undefined;
-    return needsRecord || mayLiftBlock ? { ...limit, position, needsRecord } : [];
+    // A verdict lacks the block while the limit is not enforced, but a reset lifts that block too.
+    const block = mayLiftBlock ? new Block(new EntryState(transaction), limitKey(limit), blockMs) : undefined;
+    const needsRecord = hasReason || takesAnchor(unit) || block?.until !== undefined;
+    return needsRecord ? { ...limit, position, blockedUntil: block?.until } : [];
   });
   if (candidates.length === 0 || !behavior.recordsChanges) return reset();
   const earlier = decide(new EntryState(transaction), rules, { limits });
   const outcome = reset();
   if (outcome.kind !== "done" || "refusal" in earlier) return outcome;
-  for (const { policy, subject, position, needsRecord } of candidates) {
-    const before = describeUsage(earlier.verdicts[position]);
-    const after = describeUsage(outcome.verdicts?.[position]);
-    if (needsRecord || before?.blockedUntil !== undefined)
-      recordChange(transaction, { kind: "reset", policies: [policy], subject, before, after }, hasReason);
+  for (const { policy, subject, position, blockedUntil } of candidates) {
+    const before = describeUsage(earlier.verdicts[position], blockedUntil);
+    const after = describeUsage(outcome.verdicts?.[position], undefined);
+    recordChange(transaction, { kind: "reset", policies: [policy], subject, before, after }, hasReason);
   }
   return outcome;
 }
 
-function describeUsage(verdict: Verdict | undefined): ChangedValue<"reset"> | undefined {
-  return verdict && { used: verdict.used - (verdict.held ?? 0n), blockedUntil: verdict.blockedUntil };
+function describeUsage(
+  verdict: Verdict | undefined,
+  blockedUntil: number | undefined,
+): ChangedValue<"reset"> | undefined {
+  return verdict && { used: verdict.used - (verdict.held ?? 0n), blockedUntil };
 }
