@@ -65,6 +65,13 @@ class Node {
     this.table = new WorkingSet(this.disk, this.table.totals(), { bytesMax, seed: 1 });
   }
 
+  /** While its IDs are being removed, the name of any counter's set depends on a row of `ends`. */
+  deleteLargeCounter(): void {
+    this.workLimit = 0;
+    this.apply(listKeys(800).map((once) => ({ kind: "add", key: "large", by: 1n, once })));
+    this.apply([remove("large")]);
+  }
+
   countSums(): number {
     this.flush();
     return [...this.disk.all(LABEL_SUMS)].length;
@@ -88,10 +95,6 @@ describe("a subject with many keys", () => {
   it("is checked without a read from the disk once it has been busy, even for a new key", () => {
     const node = new Node();
     const keys = listKeys(800);
-    // The removal of a large counter makes the names of all sets depend on rows of `ends`.
-    node.workLimit = 0;
-    node.apply(keys.map((key) => ({ kind: "add", key: "large", by: 1n, once: key })));
-    node.apply([remove("large")]);
     node.apply([
       ...keys.slice(0, 200).map((key) => budget(`key=${key}`, { max: 9n })),
       ...keys.map((key) => spend(key)),
@@ -100,6 +103,10 @@ describe("a subject with many keys", () => {
     node.apply(listKeys(100).map((key) => spend(`new ${key}`)));
     node.flush();
     expect(node.countReads(() => node.apply([...keys, "newer"].map((key) => spend(key))))).toBe(0);
+    node.deleteLargeCounter();
+    node.apply([spend("key-1")]);
+    node.flush();
+    expect(node.countReads(() => node.apply([spend("key-2")]))).toBe(0);
   });
 
   it("reads about as many rows as a page of parts has", () => {
@@ -110,6 +117,16 @@ describe("a subject with many keys", () => {
     const { labelSums } = node.table;
     expect(node.countReads(() => labelSums.listValues(JANUARY, "key", "key-4", 100))).toBe(100);
     expect(node.countReads(() => labelSums.listValues(JANUARY, "app", "", 1_000))).toBe(16);
+  });
+
+  it("starts at 0 in a new counter, even if another counter was being removed when it was last checked", () => {
+    const node = new Node();
+    node.deleteLargeCounter();
+    node.apply([budget("key=key-9", { max: 1n }), ...listKeys(10).map((key) => spend(key))]);
+    node.apply([putPolicy("p", undefined), remove(JANUARY)]);
+    node.apply([{ ...POLICY, adopts: true }]);
+    node.apply([spend("key-0")]);
+    expect(node.apply([spend("key-9"), spend("key-9")])).toEqual([true, false]);
   });
 
   it("loses the sums of a deleted counter within the work limit, and a new counter starts at 0 meanwhile", () => {
@@ -175,6 +192,7 @@ it.each([1, 2, 3, 4])(
   (seed) => {
     const prng = new Prng(seed);
     const node = new Node();
+    const unflushed = new Node();
     const keys = listKeys(40);
     const events: { readonly key: string; readonly cost: bigint }[] = [];
     const used = (key: string): bigint =>
@@ -196,6 +214,8 @@ it.each([1, 2, 3, 4])(
         else if (fits) events.push({ key, cost });
       }
       expect(node.apply(operations)).toEqual(expected);
+      unflushed.apply(operations);
+      expect(node.table.totals().digest).toBe(unflushed.table.totals().digest);
       if (prng.chance(0.1)) node.flush();
       if (prng.chance(0.05)) node.restart(prng.pick([2_000, 30_000, 1e8]));
     }
