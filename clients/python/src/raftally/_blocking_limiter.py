@@ -90,7 +90,7 @@ class Admission:
         self._limiter, self.decision, self._thread = limiter, decision, threading.get_ident()
         self.status, self.headers = decision.status, decision.headers
         self.has_slot = decision.free_slot is not None
-        # Equal for the checks of one limiter with the same policies, subject and cost. None without a check.
+        # Equal for the checks of one limiter with the same demand. None without a check.
         self.key: object = None
         if self.has_slot:
             find_background().admissions.add(self)
@@ -181,7 +181,8 @@ class BlockingLimiter(Generic[R]):
             self._limiter.read(request, self._subject, evaluate).send(None)
         except StopIteration as end:
             demand = cast(Demand | None, end.value)
-        if demand is None or (key := (self, sorted(demand.policies), demand.subject, demand.cost)) in checked:
+        key = demand and (self, sorted(demand.policies), demand.subject, demand.labels, demand.cost)
+        if demand is None or key in checked:
             return Admission(self._limiter, Decision())
         admission = self._check(demand)
         admission.key = key

@@ -15,6 +15,7 @@ from ._allowance import LargestLimits
 from ._client import AsyncClient, Client
 from ._clock import call_later, monotonic
 from ._errors import OutcomeUnknown, RaftallyError, Refused
+from ._labels import LabelPairs
 from ._results import list_verdicts
 from ._retries import OVERLOAD
 from .types import LimitResult
@@ -42,11 +43,16 @@ def is_outage(error: RaftallyError) -> bool:
     return error.code == "DISK_FULL" if isinstance(error, Refused) else not error.misconfigured
 
 
-def format_check(policies: tuple[str, ...], subject: str, cost: int) -> dict[str, Any]:
+def format_check(policies: tuple[str, ...], subject: str, labels: LabelPairs, cost: int) -> dict[str, Any]:
     """A node reads a shared call faster if its body is flat."""
+    fields: dict[str, Any]
     if len(policies) == 1:
-        return {"policy": policies[0], "subject": subject, "cost": cost}
-    return {"subject": subject, "cost": cost, "limits": [{"policy": policy} for policy in policies]}
+        fields = {"policy": policies[0], "subject": subject, "cost": cost}
+    else:
+        fields = {"subject": subject, "cost": cost, "limits": [{"policy": policy} for policy in policies]}
+    if labels:
+        fields["labels"] = dict(labels)
+    return fields
 
 
 def format_dry_run(fields: dict[str, Any]) -> dict[str, Any]:

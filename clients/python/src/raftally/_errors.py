@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, Literal
 
-from ._results import format_headers
+from ._results import format_headers, is_budget_refusal, list_verdicts
 from .types import LimitResult, Problem, UsageResult
 
 
@@ -56,13 +56,20 @@ class Refused(RaftallyError):
 class LimitExceeded(Refused):
     """A reservation does not fit the limit of `policy`. `headers` are those of a response with status 429."""
 
+    # The name of the budget that has refused the reservation, such as "project=web".
+    budget: str | None = None
+
     def __init__(self, policies: Sequence[str], result: LimitResult) -> None:
         if self._restore(policies, result):
             return
         self.result = result
         self.policy = policies[result.get("position", 0)]
         self.headers = format_headers(policies, result)
-        super().__init__("LIMIT_REACHED", f"the policy {self.policy} has {result['remaining']} left")
+        refuser = f"the policy {self.policy}"
+        if is_budget_refusal(verdict := list_verdicts(result)[result.get("position", 0)]):
+            self.budget = verdict["budget"]["name"]
+            refuser = f"the budget {self.budget} of {refuser}"
+        super().__init__("LIMIT_REACHED", f"{refuser} has {result['remaining']} left")
 
 
 class NotBilled(RaftallyError):

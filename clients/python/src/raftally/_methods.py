@@ -55,12 +55,15 @@ class operation(Generic[P, T]):
 class listing(Generic[P, T]):
     """A method that iterates over the items of an operation, whose pages have a field of the same name."""
 
-    def __init__(self, read: operation[P, Any], item: type[T]) -> None:
-        name = read.plan.__name__
+    def __init__(
+        self, read: operation[P, Any], item: type[T], substitute: operation[P, Any] | None = None
+    ) -> None:
+        """`substitute` reads the pages in place of `read`."""
+        name, method = read.plan.__name__, (substitute or read).plan.__name__
 
         def create(items: Any) -> Any:
             def iterate(client: object, /, *args: P.args, **kwargs: P.kwargs) -> Any:
-                return items(functools.partial(getattr(client, name), *args, **kwargs), name)
+                return items(functools.partial(getattr(client, method), *args, **kwargs), name)
 
             describe(iterate, read.plan, items[item])
             iterate.__name__ = iterate.__qualname__ = f"iter_{name}"

@@ -20,10 +20,14 @@ def is_concurrent(verdict: LimitVerdict) -> bool:
     return verdict["windowMs"] is None
 
 
+def is_budget_refusal(verdict: LimitVerdict) -> bool:
+    return "budget" in verdict and not verdict["budget"]["allowed"]
+
+
 def find_room(verdict: LimitVerdict) -> float:
-    """Returns the highest cost that the limit would allow, or -1 if the subject is blocked."""
+    """Returns the highest cost that the limit and its budgets would allow, or -1 for a blocked subject."""
     if verdict.get("enforce") is False:
-        return math.inf
+        return verdict["budget"]["remaining"] if "budget" in verdict else math.inf
     return -1 if "blockedUntil" in verdict else verdict["remaining"]
 
 

@@ -37,12 +37,14 @@ def rate_limit(
     subject: params.Depends | FromRequest[Request, Subject],
     **options: Unpack[Options[Request]],
 ) -> Any:
-    """Returns an item for `dependencies=[…]`. `subject` is a function of the request, or `Depends(…)`.
+    """Returns an item for `dependencies=[…]`.
 
+    `subject` and `labels` are functions of the request, or `Depends(…)`.
     On a WebSocket route, the connection is checked once, and the callbacks get the `WebSocket`.
     """
     if not (isinstance(subject, params.Depends) or callable(subject)):
         raise TypeError("subject must be a function of the request, or Depends(…)")
+    labels = options.pop("labels") if isinstance(options.get("labels"), params.Depends) else None
     limiter: Limiter[Any] = Limiter(client, policy, **options)
 
     async def find_subject(request: HTTPConnection) -> Any:
@@ -50,10 +52,19 @@ def rate_limit(
 
     source = subject if isinstance(subject, params.Depends) else Depends(find_subject)
 
+    # Each further dependency costs CPU time, so a limit without labels gets none.
+    if labels is not None:
+
+        async def add_labels(who: Annotated[Any, source], named: Annotated[Any, labels]) -> tuple[Any, Any]:
+            return who, named
+
+        source = Depends(add_labels)
+
     async def check(
-        request: HTTPConnection, response: Response, tasks: BackgroundTasks, who: Annotated[Any, source]
+        request: HTTPConnection, response: Response, tasks: BackgroundTasks, found: Annotated[Any, source]
     ) -> AsyncIterator[None]:
-        async with limiter.admit(request, lambda _: who) as decision:
+        who, named = (found, None) if labels is None else found
+        async with limiter.admit(request, lambda _: who, named) as decision:
             if decision.status is not None:
                 extensions = request.scope.get("extensions") or {}
                 if request.scope["type"] == "websocket" and "websocket.http.response" not in extensions:
@@ -73,7 +84,8 @@ def rate_limit(
 
 
 async def refuse(_: Request, error: LimitExceeded) -> Response:
-    return JSONResponse({"detail": "Too Many Requests", "policy": error.policy}, 429, error.headers)
+    budget = {} if error.budget is None else {"budget": error.budget}
+    return JSONResponse({"detail": "Too Many Requests", "policy": error.policy, **budget}, 429, error.headers)
 
 
 async def report_outage(_: Request, error: Exception) -> Response:
