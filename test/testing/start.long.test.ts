@@ -51,6 +51,20 @@ describe("advancing the clock of a test node", () => {
     expect((await client.get("stock", { consistency: "stale" }))?.value).toBe(10n);
   });
 
+  it("frees the budgets of expired holds, and starts each budget again in the next period", async () => {
+    await client.policies.put("spend", { max: 100, per: "day", labels: ["key"] });
+    await client.budgets.put("spend", "acme", "key=k1", { max: 10 });
+    const labels = { key: "k1" };
+    await client.limit({ policy: "spend", subject: "acme", cost: 3, labels });
+    await client.reserve([{ policy: "spend", subject: "acme", cost: 7 }], { hold: "5m", labels });
+    const remaining = [];
+    for (const time of [0, "6m", "1d"]) {
+      await node.advance(time);
+      remaining.push((await client.budgets.list("spend", "acme"))[0]?.remaining);
+    }
+    expect(remaining).toEqual([0n, 7n, 10n]);
+  });
+
   it("resolves only after plan changes scheduled up to the new time are applied and expired idempotency keys are removed", async () => {
     await client.policies.put("seats", { max: 1, per: "month" });
     await client.plans.put("trial", { limits: { seats: { max: 5 } } });
