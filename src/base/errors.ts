@@ -131,7 +131,7 @@ export const ERRORS: Readonly<Record<ErrorCode, ErrorInfo>> = {
   EVENT_CONFLICT: decided(409, "The event cannot be counted as it was sent."),
   CLOCK_SKEW: later(503, "This node's clock is too far from the cluster's time."),
   POLICY_NOT_FOUND: refused(404, "There is no such policy."),
-  POLICY_CONFLICT: decided(409, "The policy cannot be changed in this way."),
+  POLICY_CONFLICT: decided(409, "The request conflicts with the rules of a policy."),
   PLAN_NOT_FOUND: refused(404, "There is no such plan."),
   PLAN_CONFLICT: decided(409, "The plan cannot be changed or assigned in this way."),
   SUBJECT_ACTIVE: decided(409, "The subject has a plan, credit, or usage that may be unbilled."),
