@@ -12,8 +12,11 @@ export interface Job {
 /** The tasks that every system performs. `reserve` is two writes: a hold and its confirmation. */
 export type Task = "limit" | "usage" | "reserve";
 
+/** `budgets` and `shadow` are a reservation and its settlement under three caps, and `labelled` is a check with one label. */
+export type BudgetCall = "budgets" | "shadow" | "labelled";
+
 export interface RaftallyBackend {
-  readonly call: Task | "increment" | "lists";
+  readonly call: Task | BudgetCall | "increment" | "lists";
   /** The file URL of the packed client, which may belong to an earlier commit. */
   readonly clientModule: string;
   readonly urls: readonly string[];
@@ -22,7 +25,7 @@ export interface RaftallyBackend {
 }
 
 export interface RedisBackend {
-  readonly call: Task;
+  readonly call: Task | "budgets";
   readonly redisPort: number;
   /** Whether each write waits for `WAITAOF`. That blocks a connection, so each caller has its own. */
   readonly isDurable?: boolean;

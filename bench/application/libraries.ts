@@ -3,6 +3,7 @@
 import type { Request, RequestHandler } from "express";
 import type { RateLimiterAbstract } from "rate-limiter-flexible";
 import type * as Client from "../../src/client/index.ts";
+import { createBudgetCalls, ESTIMATE, findApiKey, listBudgetNames } from "./budget-calls.ts";
 import {
   AMPLE,
   HOLD_SECONDS,
@@ -15,7 +16,7 @@ import {
   type Task,
   WINDOW_SECONDS,
 } from "./job.ts";
-import { SCRIPTS, STATEMENTS } from "./statements.ts";
+import { BUDGET_SCRIPTS, SCRIPTS, STATEMENTS } from "./statements.ts";
 
 /** A cold application can exceed the middleware's default timeout, and the count would then be unknown. */
 const MIDDLEWARE_TIMEOUT_MS = 10_000;
@@ -36,6 +37,7 @@ async function openRaftally({ call, clientModule, urls, name }: RaftallyBackend)
   const { RaftallyClient, nodeRateLimit }: typeof Client = await import(clientModule);
   const client = new RaftallyClient(call === "increment" ? { urls, exactlyOnce: "sessions" } : { urls });
   const calls: Record<typeof call, Library["call"]> = {
+    ...createBudgetCalls(client, name),
     limit: (subject) => client.limit({ policy: name, subject }),
     increment: (subject) => client.increment(`${name}:${subject}`),
     usage: (subject) => client.usage.record({ policy: name, subject, event: crypto.randomUUID() }),
@@ -96,7 +98,7 @@ async function openRedis({ call, redisPort, isDurable }: RedisBackend): Promise<
   const { RateLimiterRedis } = await import("rate-limiter-flexible");
   const redis = new Redis(redisPort, "127.0.0.1");
   const hashes = new Map<string, string>();
-  for (const [name, script] of Object.entries(SCRIPTS))
+  for (const [name, script] of Object.entries(call === "budgets" ? BUDGET_SCRIPTS : SCRIPTS))
     hashes.set(name, String(await redis.script("LOAD", script)));
   // The write is already sent, so both commands share one round trip.
   const synced = async <T>(write: Promise<T>): Promise<T> => {
@@ -107,6 +109,19 @@ async function openRedis({ call, redisPort, isDurable }: RedisBackend): Promise<
   const limiter = new RateLimiterRedis({ ...LIMIT, storeClient: redis });
   const run: RunStatement = (name, key, id) =>
     redis.evalsha(hashes.get(name) ?? "", 3, key, `events:${key}`, "holds", id, Date.now());
+  if (call === "budgets") {
+    const runScript = (name: keyof typeof BUDGET_SCRIPTS, customer: string, ...args: (string | number)[]) => {
+      const keys = [customer, `events:${customer}`, "holds", `budgets:${customer}`, `used:${customer}`];
+      return synced(redis.evalsha(hashes.get(name) ?? "", keys.length, ...keys, ...args));
+    };
+    const reserveAndSettle = async (number: string): Promise<void> => {
+      const apiKey = findApiKey(Number(number));
+      const id = crypto.randomUUID();
+      await runScript("reserve", apiKey.customer, id, Date.now(), ESTIMATE, ...listBudgetNames(apiKey));
+      await runScript("settle", apiKey.customer, id, Date.now(), 1);
+    };
+    return { ...otherLibrary("reserve", limiter, run), call: reserveAndSettle };
+  }
   if (!isDurable) return otherLibrary(call, limiter, run);
   return otherLibrary(call, { consume: (key) => synced(limiter.consume(key)) }, (...args) =>
     synced(run(...args)),
