@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import type { Browser, Page } from "playwright-core";
+import type { Browser, Page, Route } from "playwright-core";
 import { afterAll, describe, expect, it, onTestFinished, type TestContext } from "vitest";
 import { makeBench } from "../api/kits/kit.ts";
 import { requires } from "../support/capability.ts";
@@ -106,6 +106,8 @@ describe("the manual", { timeout: 120_000 }, () => {
       downgrade: "how-to/subscriptions",
       concurrency: "how-to/concurrency",
       Python: "how-to/python",
+      backups: "operations/backups",
+      backup: "operations/backups",
     })) {
       await search(page, query);
       const first = await page.locator("dialog li a").first().getAttribute("href");
@@ -166,6 +168,17 @@ describe("the manual", { timeout: 120_000 }, () => {
     const similar = await search(page, "kuberentes");
     expect(await page.locator("dialog li").count()).toBeGreaterThan(0);
     expect(similar.split(":")[0]).not.toBe(exact.split(":")[0]);
+  });
+
+  it("opens the first result if the user presses Enter before the index has loaded", async (context) => {
+    const { page } = await visit(context, "/docs/errors");
+    const requested = Promise.withResolvers<Route>();
+    await page.route("**/search.json", requested.resolve);
+    await page.keyboard.press("/");
+    await page.keyboard.type("backups");
+    await page.keyboard.press("Enter");
+    await (await requested.promise).continue();
+    await page.waitForURL(`${root}/docs/operations/backups`, { timeout: 60_000 });
   });
 
   it("reports a search index that fails to load, and retries at the next keystroke", async (context) => {

@@ -48,10 +48,15 @@ function weigh(
   /** @type {string} */ _term,
   /** @type {Partial<Entry>} */ entry = {},
 ) {
-  const isExact = `${entry.page} ${entry.heading} ${entry.text}`
+  const isExact = `${findTopic(id)} ${entry.page} ${entry.heading} ${entry.text}`
     .toLowerCase()
     .includes(input.value.trim().toLowerCase());
   return (isExact ? 4 : 1) * (id.includes("#") ? 1 : 2) * (/project\/|internals\//.test(id) ? 0.4 : 1);
+}
+
+/** A guide's file name of one word is its topic, which its title may lack: "Back up and restore" is in `backups`. */
+function findTopic(/** @type {string} */ id) {
+  return /\/(?:how-to|operations)\/(\w+)$/.exec(id)?.[1] ?? "";
 }
 
 async function loadSearch() {
@@ -61,12 +66,19 @@ async function loadSearch() {
   ]);
   if (!response.ok) throw new Error(`status ${response.status}`);
   const index = new MiniSearch({
-    fields: ["page", "heading", "text"],
+    fields: ["topic", "page", "heading", "text"],
+    extractField: (/** @type {Entry} */ entry, field) =>
+      field === "topic" ? findTopic(entry.id) : entry[/** @type {keyof Entry} */ (field)],
     storeFields: ["page", "heading", "text"],
     tokenize: (text) => text.split(/[^\p{L}\p{N}]+/u),
     // "quotas" also finds "quota".
     processTerm: (term) => term.toLowerCase().replace(/(?<=\w\w[^s])s$/, ""),
-    searchOptions: { boost: { page: 2, heading: 3 }, prefix: true, combineWith: "AND", boostDocument: weigh },
+    searchOptions: {
+      boost: { topic: 4, page: 2, heading: 3 },
+      prefix: true,
+      combineWith: "AND",
+      boostDocument: weigh,
+    },
   });
   await index.addAllAsync(await response.json(), { chunkSize: 200 });
   return index;
@@ -114,6 +126,12 @@ function resultItem(/** @type {Entry & { terms: string[] }} */ { id, page, headi
   );
 }
 
+/** A fast typist presses Enter before the index has loaded. */
+async function openFirstResult() {
+  await search();
+  if (dialog.open) dialog.querySelector("a")?.click();
+}
+
 function openSearch() {
   dialog.showModal();
   input.select();
@@ -128,7 +146,7 @@ function handleKey(/** @type {KeyboardEvent} */ event) {
   else if (dialog.open && event.key === "Escape") dialog.close();
   else if (dialog.open && Math.abs(step) === 1)
     stops.at((stops.indexOf(/** @type {HTMLAnchorElement} */ (event.target)) + step) % stops.length)?.focus();
-  else if (event.key === "Enter" && event.target === input) stops[1]?.click();
+  else if (event.key === "Enter" && event.target === input) void openFirstResult();
   else return;
   event.preventDefault();
 }
