@@ -70,6 +70,14 @@ it("raftally subject shows a bucket's rule as it was written, with the subject's
   await client.policies.delete("mail");
 });
 
+it("finds a subject that has only budgets, but not by the name of a budget", async () => {
+  await client.policies.update("tokens", { labels: ["key"] });
+  for (const name of ["key=zebra", "total"]) await client.budgets.put("tokens", "thrifty", name, { max: 1 });
+  await client.policies.update("tokens", { labels: null });
+  expect([await search("rift"), await search("zebra")]).toEqual([["thrifty"], []]);
+  expect(await search("rift", { read: ["tokens:acme:"] })).toEqual([]);
+});
+
 it("a subject search that matches 201 names ranks the exact match first, and a narrower search finds names at the end of the sort order", async () => {
   const names = ["b", ...Array.from({ length: 100 }, (_, at) => [`ab${at}`, `b${at}`]).flat()];
   await client.usage.record(names.map((subject) => ({ policy: "tokens", subject, event: "e" })));

@@ -93,7 +93,7 @@ export const findSubjects = route({
   tag: "Limiting",
   summary: "Find subjects by a part of their name, or by their plan",
   description:
-    `Returns up to ${FOUND_MAX} subjects that have a plan, an override, a grant, stored usage or a recent refusal in a ` +
+    `Returns up to ${FOUND_MAX} subjects that have a plan, an override, a grant, a budget, stored usage or a recent refusal in a ` +
     "policy for which the caller's permissions cover `POLICY:SUBJECT:`. The search stops after a million names, " +
     "but first reads those that begin with exactly the text. An IPv6 address also finds its /64 network.\n\n" +
     "With `plan`, lists the subjects that have the plan now, in the order of their escaped names. Continue until a page " +

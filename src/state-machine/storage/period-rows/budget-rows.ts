@@ -7,12 +7,12 @@
 import { COUNT, FLAG, TEXT, tuple } from "../encoding/tuple.ts";
 import * as wire from "../encoding/wire.ts";
 import { BUDGET_SETTINGS } from "../rules/codec.ts";
-import { lineageSet } from "../rules/past.ts";
+import { BUDGET_PREFIX, lineageSet } from "../rules/past.ts";
 import type { BudgetSettings, Policy, PolicySubject } from "../rules/types.ts";
 import type { Digest, PackedRows } from "../tables/packed-rows.ts";
 import { type CachedSet, SetCache } from "../tables/set-cache.ts";
 import type { WorkingSetOptions } from "../tables/table.ts";
-import { BUDGET_PREFIX, budgetId } from "./row-ids.ts";
+import { budgetId } from "./row-ids.ts";
 
 /** The notices that a budget has sent in one period. */
 export interface Notified {

@@ -21,7 +21,7 @@
  */
 
 import { hash52 } from "../../../base/index.ts";
-import { lineageSet } from "../rules/past.ts";
+import { BUDGET_PREFIX, lineageSet } from "../rules/past.ts";
 import type { Policy } from "../rules/types.ts";
 
 export const ASSIGNMENT_SET = ":plans";
@@ -48,7 +48,6 @@ export const pageId = (subject: string, number: number): string => `${subject}:#
 export const accountId = (subject: string): string => `${subject}:$`;
 export const grantId = (subject: string, id: string): string => `${subject}:+${id}`;
 
-export const BUDGET_PREFIX = ":budget ";
 export const budgetId = (subject: string, name: string): string => `${BUDGET_PREFIX}${subject}:${name}`;
 
 export const POLICY_SERIES = ":policy";

@@ -74,6 +74,9 @@ export function afterAdoption(deleted: Policy, adoption: Milestone): Policy {
   });
 }
 
+/** Begins the ID of each budget in the table `periods`, in the set of its policy's lineage. */
+export const BUDGET_PREFIX = ":budget ";
+
 /** The key under which the tables store a policy's overrides and periods. A policy that adopts a deleted one gets the same key. */
 export function lineageSet({ name, id, past }: Policy): string {
   return `${name}:${past?.lineage ?? id}`;

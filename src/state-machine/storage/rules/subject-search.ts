@@ -1,7 +1,7 @@
 /** Finds subjects by a part of their name. No table lists the subjects, so a search reads the keys of each table that names them. */
 
 import { unpackArray } from "../encoding/wire.ts";
-import { lineageSet } from "./past.ts";
+import { BUDGET_PREFIX, lineageSet } from "./past.ts";
 import { ASSIGNMENT_ROW } from "./plan-codec.ts";
 import type { Plan } from "./plan-types.ts";
 import type { Policy } from "./types.ts";
@@ -74,6 +74,7 @@ export function subjectRanges(
         { table: "limit_states", prefix, start },
         { table: "counters", prefix, start },
         ...(policy.hasGrants ? [{ table: "periods", set, prefix: "", start } as const] : []),
+        ...(policy.hasBudgets ? [{ table: "periods", set, prefix: BUDGET_PREFIX, start } as const] : []),
       ];
     });
   });
