@@ -13,7 +13,7 @@ const DATE = /^\d{4}-\d\d-\d\d$/;
 export const TIMESTAMP: RegExp = /^\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/;
 
 /** Rewrites a time as the page shows it, "2026-12-24 08:15:00 UTC", in the form of the API. Any other text stays as it is. */
-export function normalizeTime(text: string): string {
+function normalizeTime(text: string): string {
   return text.replace(/^(\d{4}-\d\d-\d\d) (?=\d\d:)/, "$1T").replace(/(?<=T[\d:.]+) UTC$/i, "Z");
 }
 
