@@ -11,6 +11,11 @@ export function formatList(names: readonly string[]): string {
   return `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
 }
 
+/** "80% and 100%". */
+export function formatPercentages(percentages: readonly number[]): string {
+  return formatList(percentages.map((percent) => `${percent}%`));
+}
+
 /** Formats the subject of a policy, which is any text: escapes invisible characters, and cuts off a long subject. */
 export function formatSubject(subject: string): string {
   const start = [...subject].slice(0, SUBJECT_CHARACTERS_MAX).join("");

@@ -404,7 +404,7 @@ it(
     await page.getByLabel("Token", { exact: true }).fill(node.token);
     await page.keyboard.press("Enter");
     await expectRows(page, "Webhooks", [
-      ["default", "active", "none", "0", "1", "–", `${node.url}/no-receiver`],
+      ["default", "active", "none", "0", "1", "label", "–", `${node.url}/no-receiver`],
     ]);
   },
 );

@@ -10,8 +10,14 @@ export function usePages<Page extends { readonly cursor: string | undefined } | 
   {
     label,
     revision,
+    size = PAGE_SIZE,
     ...polling
-  }: { readonly label: string; readonly revision: number; readonly intervalMs?: number },
+  }: {
+    readonly label: string;
+    readonly revision: number;
+    readonly size?: number;
+    readonly intervalMs?: number;
+  },
   read: (client: RaftallyClient, options: CallOptions & { limit: number; cursor?: string }) => Promise<Page>,
 ): readonly [Read<Page>, VNode | false] {
   /** The cursors of the second to the current page. */
@@ -20,7 +26,7 @@ export function usePages<Page extends { readonly cursor: string | undefined } | 
   const [page, refresh] = useRead({
     ...polling,
     id: `page ${cursor}`,
-    read: (client, options) => read(client, { ...options, limit: PAGE_SIZE, ...(cursor && { cursor }) }),
+    read: (client, options) => read(client, { ...options, limit: size, ...(cursor && { cursor }) }),
   });
   useLayoutEffect(refresh, [revision]);
   const next = page.data?.cursor;

@@ -9,7 +9,7 @@ import { useAccess } from "../app/services.ts";
 import { curlCommand } from "../counters/snippets.ts";
 import { Code } from "../counters/snippets-card.tsx";
 import type { Read } from "../counters/use-read.ts";
-import { formatInteger, formatList } from "../format.ts";
+import { formatInteger, formatList, formatPercentages } from "../format.ts";
 import { homeUrl } from "../home-url.ts";
 import { measureWords } from "./measures.ts";
 
@@ -96,8 +96,20 @@ function PolicyRow({
 
 /** `enforce` and `overrides` have their own places in the row. */
 function describeRule({ name, overrides, enforce, expires, subjectMode, measure, ...rule }: Policy): string {
-  const { max, window, per, algorithm, zone, anchor, lateEvents, subjects, notifyAt, blockFor, ...others } =
-    rule;
+  const {
+    max,
+    window,
+    per,
+    algorithm,
+    zone,
+    anchor,
+    lateEvents,
+    subjects,
+    notifyAt,
+    blockFor,
+    labels,
+    ...others
+  } = rule;
   const parts = [
     `${measureWords(measure).format(max)} ${(window ?? per) ? `per ${window ?? per}` : "at once"}`,
     algorithm === "fixed" || algorithm === "sliding"
@@ -112,7 +124,8 @@ function describeRule({ name, overrides, enforce, expires, subjectMode, measure,
     anchor && `from ${anchor}`,
     zone,
     lateEvents && `late events for ${lateEvents}`,
-    notifyAt && `notices at ${formatList(notifyAt.map((percent) => `${percent}%`))}`,
+    notifyAt && `notices at ${formatPercentages(notifyAt)}`,
+    labels && `labels ${formatList(labels)}`,
   ];
   return parts.filter(Boolean).join(", ");
 }

@@ -30,3 +30,8 @@ export function isBlockedByOverride({ override, limit, remaining, enforce }: Sub
 export function isBlocked(usage: SubjectUsage): boolean {
   return usage.blockedUntil !== undefined || isBlockedByOverride(usage);
 }
+
+/** Whether the budget `total` has nothing left. Neither credit, nor a reset, nor a higher limit gives it more room. */
+export function isBudgetSpent({ budget }: SubjectUsage): boolean {
+  return budget?.remaining === 0n;
+}

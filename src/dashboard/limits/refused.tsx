@@ -44,7 +44,9 @@ export function RefusedCard({ activity: { data, error }, policy }: RefusedProps)
         columns={{
           Subject: (row) => <SubjectName key={row.subject} {...row} isKey={row.policy === undefined} />,
           Policy: (row) => row.policy ?? "rule in the request",
-          Refused: (row) => formatInteger(row.refused),
+          Refused: ({ refused, refusedByBudget }) =>
+            formatInteger(refused) +
+            (refusedByBudget ? ` (${formatInteger(refusedByBudget)} by budgets)` : ""),
           Exceeded: (row) => formatInteger(row.exceeded),
         }}
       />

@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { type FieldName, fieldNames, mapFields, POLICY_FIELDS } from "../../base/index.ts";
 import type { Policy } from "../../client/index.ts";
 import { useServices } from "../app/services.ts";
+import { SpentBudget } from "../budgets/spent-budget.tsx";
 import { ReasonField, readReason } from "../changes/reason-field.tsx";
 import { formatInteger, formatSubject, formatTimestamp, parseInteger } from "../format.ts";
 import { Dialog } from "../operations/dialog.tsx";
@@ -12,7 +13,7 @@ import type { Basis } from "../operations/stale-guard.tsx";
 import { hasLimitData } from "../subjects/stored.ts";
 import { SubjectForm } from "../subjects/subject-form.tsx";
 import { describeOverwritten, fillForm, saveOverride } from "./override-form.ts";
-import { type LimitUsage, sumOverage } from "./read-usage.ts";
+import { isBudgetSpent, type LimitUsage, sumOverage } from "./read-usage.ts";
 import { WriteOff } from "./write-off.tsx";
 
 export interface Target {
@@ -40,7 +41,7 @@ const CHANGES = {
     title: "Reset the usage of",
     action: "Reset",
     effect:
-      "The subject's limit becomes available again, except for its holds. Counters keep their values. This cannot be undone.",
+      "The subject's limit becomes available again, except for its holds. Counters keep their values, and budgets stay spent. This cannot be undone.",
     done: "Reset the usage.",
   },
 } as const;
@@ -86,8 +87,10 @@ export function SubjectDialog({ target, change, usage, onDone, ...callbacks }: D
     if (change === "override") await saveOverride(writer.client(), target, { stored, texts }, options);
     else if (change === "remove") await policies.deleteOverride(policy, subject, options);
     else {
-      const { remaining, enforce } = await policies.reset(policy, subject, options);
-      if (enforce && remaining === 0n)
+      const after = await policies.reset(policy, subject, options);
+      if (isBudgetSpent(after))
+        return onDone("Reset, but the total budget still leaves the subject nothing.");
+      if (after.enforce && after.remaining === 0n)
         return onDone("Reset, but slots, holds or a limit of 0 still leave the subject nothing.");
     }
     onDone(
@@ -144,6 +147,7 @@ function Cautions({
             : "Changing the override does not lift this block, but Reset does."}
         </p>
       )}
+      <SpentBudget {...usage} />
       {change !== "reset" && <WriteOff {...limit} />}
       {change === "reset" && sumOverage(usage) > 0n && (
         <p class="change-caution">

@@ -15,10 +15,15 @@ interface Part {
   readonly size: bigint;
 }
 
+type BarUsage = Pick<
+  LimitUsage,
+  "limit" | "used" | "held" | "remaining" | "grants" | "granted" | "overage" | "maxOverage"
+>;
+
 const positive = (amount: bigint): bigint => (amount > 0n ? amount : 0n);
 
 /** After a refund, `used` can be negative. Without `granted` and `overage`, the allowance has all usage. */
-function splitUsage(usage: LimitUsage): Part[] {
+function splitUsage(usage: BarUsage): Part[] {
   const { used, limit, grants = [], granted = 0n, overage = 0n, maxOverage = overage } = usage;
   const credit = grants.reduce((sum, { remaining }) => sum + remaining, granted);
   const parts: Part[] = [
@@ -53,7 +58,7 @@ export function summarizeUsage(usage: LimitUsage): readonly [string, ...string[]
   return due > 0n ? [`${formatInteger(due)} overage`, ...state] : state;
 }
 
-export function UsageBar(usage: LimitUsage): VNode {
+export function UsageBar(usage: BarUsage): VNode {
   const parts = splitUsage(usage);
   const prepaid = parts.reduce((sum, { name, size }) => (name === "overage" ? sum : sum + Number(size)), 0);
   let held = positive(usage.held ?? 0n);
@@ -114,6 +119,11 @@ export function Usage({ hidesSources, ...usage }: LimitUsage & { readonly hidesS
         {details.map((detail) => (
           <span key={detail}>{detail}</span>
         ))}
+        {usage.budget && usage.quotaRemaining !== undefined && (
+          <span class="tag" data-tone="warn">
+            limited by a budget of {formatInteger(usage.budget.max)}
+          </span>
+        )}
         {held !== 0n && <span>{formatInteger(held)} held</span>}
         {used + held > 0n && renews && typeof resetAfterMs === "number" && (
           <span>

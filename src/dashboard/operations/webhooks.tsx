@@ -30,6 +30,7 @@ export function WebhooksCard(): VNode {
           Lag: ({ lagMs }) => (lagMs === 0 ? "none" : formatTimeSpan(lagMs)),
           Parked: ({ parked }) => parked,
           Concurrency: ({ concurrency = 1 }) => concurrency,
+          "Parts by": ({ groupBy = "label" }) => groupBy,
           "Last error": ({ lastError, lastErrorAt }) =>
             lastErrorAt === undefined ? "–" : `${lastError} at ${formatTimestamp(lastErrorAt)}`,
           URL: ({ url }) => <span class="mono">{visible(url)}</span>,

@@ -1,5 +1,4 @@
 import type { VNode } from "preact";
-import { visible } from "../../base/index.ts";
 import type { UsageRow } from "../../client/index.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { BarChart } from "../counters/bar-chart.tsx";
@@ -7,6 +6,7 @@ import { UNITS } from "../counters/periods.ts";
 import { formatInteger, formatTimestamp } from "../format.ts";
 import { measureWords } from "../limits/measures.ts";
 import { SLOW_POLL_MS, useLimits } from "../limits/use-limits.ts";
+import { Parts } from "./parts.tsx";
 
 interface BreakdownProps {
   readonly policy: string;
@@ -14,31 +14,29 @@ interface BreakdownProps {
   readonly shown: UsageRow;
   /** All listed periods, newest first. */
   readonly rows: readonly UsageRow[];
+  /** The names of the labels that the policy lists. */
+  readonly listed: readonly string[];
 }
 
 const toBar = ({ key, used }: UsageRow) => ({ period: key.split(":")[2] ?? "", value: used });
 
 /** The usage of one period by day and by label. A period of a day or less is charted beside the other periods. */
-export function Breakdown({ policy, subject, shown, rows }: BreakdownProps): VNode {
+export function Breakdown({ policy, subject, shown, rows, listed }: BreakdownProps): VNode {
   const { start, end, measure } = shown;
   const words = measureWords(measure);
   const isShort = Date.parse(end) - Date.parse(start) < 2 * UNITS.day.ms;
-  const query = (groupBy: "day" | "label") => ({ policy, subject, at: start, groupBy });
   const [read] = useLimits(
     start,
-    ({ usage }, options) =>
-      Promise.all([query("day"), query("label")].map((one) => usage.page({ ...one, ...options }))),
+    ({ usage }, options) => usage.page({ policy, subject, at: start, groupBy: "day", ...options }),
     SLOW_POLL_MS,
   );
-  const [days = [], labels = []] =
-    read.data?.map(({ usage }) => usage.find((row) => row.start === start)?.parts) ?? [];
+  const days = read.data?.usage.find((row) => row.start === start)?.parts ?? [];
   const byDay = new Map(days.map(({ day, used }) => [day, used]));
   // A late event can have a day outside its period.
   const names = new Set(days.flatMap(({ day }) => day ?? []));
   for (let ms = Date.parse(start.slice(0, 10)); ms < Date.parse(end); ms += UNITS.day.ms)
     names.add(new Date(ms).toISOString().slice(0, 10));
   const bars = [...names].sort().map((period) => ({ period, value: byDay.get(period) ?? 0n }));
-  const ranked = labels.toSorted((a, b) => Number(b.used - a.used));
   const undated = isShort ? undefined : byDay.get(undefined);
   return (
     <div class="subject-breakdown">
@@ -50,6 +48,7 @@ export function Breakdown({ policy, subject, shown, rows }: BreakdownProps): VNo
               : "Periods with usage"
             : `${words.byDay}, ${formatTimestamp(start)} to ${formatTimestamp(end)}`}
         </h3>
+        {read.error && <ReadStatus {...read} />}
         <BarChart
           periods={isShort ? rows.map(toBar).reverse() : bars}
           marked={isShort ? toBar(shown).period : days.findLast(({ day }) => day)?.day}
@@ -61,29 +60,16 @@ export function Breakdown({ policy, subject, shown, rows }: BreakdownProps): VNo
           </p>
         )}
       </div>
-      <div>
-        <h3>{measure === "distinct" ? "Users by first label" : measure === "peak" ? "Peak" : "By label"}</h3>
-        <ReadStatus {...read} />
-        {measure === "peak" && (
+      {measure === "peak" ? (
+        <div>
+          <h3>Peak</h3>
           <p>
             The peak of this period is <strong>{formatInteger(shown.used)}</strong>.
           </p>
-        )}
-        {measure !== "peak" &&
-          ranked.map(({ label, used }) => (
-            <div class="subject-label" key={label ?? ""}>
-              {label === undefined ? (
-                <i>{measure ? "other users" : "other usage"}</i>
-              ) : (
-                <bdi>{visible(label)}</bdi>
-              )}
-              <strong>{formatInteger(used)}</strong>
-              <div class="limits-meter">
-                <span style={{ width: `${used > 0n ? (100n * used) / (ranked[0]?.used ?? used) : 0}%` }} />
-              </div>
-            </div>
-          ))}
-      </div>
+        </div>
+      ) : (
+        <Parts {...{ policy, subject, listed }} period={shown} />
+      )}
     </div>
   );
 }

@@ -6,6 +6,7 @@ import { greater, lesser, visible } from "../../base/index.ts";
 import { type Grant, Refused, type Subject, type SubjectLimit } from "../../client/index.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { useServices } from "../app/services.ts";
+import { SpentBudget } from "../budgets/spent-budget.tsx";
 import { ReasonField, readReason } from "../changes/reason-field.tsx";
 import { Figures } from "../counters/figures.tsx";
 import { useRead } from "../counters/use-read.ts";
@@ -153,6 +154,7 @@ function Preview({ quota, draft }: { readonly quota: SubjectLimit; readonly draf
       <Figures
         figures={{ "Credit now": credit, ...(paid > 0n && { "Pays overage": paid }), "Credit after": after }}
       />
+      <SpentBudget {...quota} />
       {quota.measure && (
         <p class="change-caution">
           Credit is spent, so it raises the {quota.measure === "peak" ? "allowed peak" : "number of users"}{" "}

@@ -9,7 +9,7 @@ import type {
   SubjectLimit,
 } from "../../client/index.ts";
 import { Table } from "../app/table.tsx";
-import { isBlocked, sumOverage } from "../limits/read-usage.ts";
+import { isBlocked, isBudgetSpent, sumOverage } from "../limits/read-usage.ts";
 import { SubjectName } from "../limits/refused.tsx";
 import { summarizeUsage, UsageBar } from "../limits/usage.tsx";
 
@@ -63,6 +63,7 @@ export async function findSubjects(
 /** A limit of 0 without usage belongs to a feature that the subject does not have, unless the subject has had credit. */
 async function isUsedUp(client: RaftallyClient, limit: SubjectLimit, options: CallOptions): Promise<boolean> {
   const { policy, subject, per, remaining, enforce, used, held = 0n } = limit;
+  if (isBudgetSpent(limit)) return true;
   if (!enforce || remaining > 0n) return false;
   if (used + held > 0n) return true;
   return per !== undefined && (await client.grants.list(policy, subject, options)).length > 0;
@@ -92,7 +93,9 @@ export function SubjectList({ subjects }: { readonly subjects: readonly Row[] })
             {limits?.filter(isShown).map((limit) => (
               <div key={limit.policy}>
                 {limit.policy}: {summarizeUsage(limit).join(", ")}
-                {!sumOverage(limit) && !!limit.maxOverage && " including overage"}
+                {limit.quotaRemaining !== undefined
+                  ? " in the budget"
+                  : !sumOverage(limit) && !!limit.maxOverage && " including overage"}
                 <UsageBar {...limit} />
               </div>
             ))}

@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useRef } from "preact/hooks";
-import { formatNotice, PAGE_MAX } from "../../base/index.ts";
+import { formatNotice, PAGE_MAX, visible } from "../../base/index.ts";
 import type { Notice } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { ManualLink } from "../app/manual-link.tsx";
@@ -48,7 +48,7 @@ export function NoticesCard(): VNode {
         columns={{
           Subject: (notice) => <SubjectName {...notice} />,
           Policy: ({ policy }) => policy,
-          Notice: (notice) => formatNotice(notice, formatInteger),
+          Notice: (notice) => visible(formatNotice(notice, formatInteger)),
           Time: ({ recordedAt }) => formatTimestamp(recordedAt),
         }}
       />

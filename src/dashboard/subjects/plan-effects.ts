@@ -4,6 +4,7 @@ import { fieldNames, greater, lesser } from "../../base/index.ts";
 import type { Plan, Policy, SubjectLimit } from "../../client/index.ts";
 import { formatInteger, formatList, formatTimestamp } from "../format.ts";
 import { measureWords } from "../limits/measures.ts";
+import { isBudgetSpent } from "../limits/read-usage.ts";
 
 type PlanLimit = Plan["limits"][string];
 
@@ -43,6 +44,7 @@ export function describeRefusal(change: PlanChange): string | undefined {
   const { policy, limit, used, held = 0n, remaining, override, fromPlan, blockedUntil } = change.usage;
   const { max, burst, maxOverage = 0n, enforce } = resolveLimit(change);
   const next = `The next ${measureWords(change.usage.measure).call} in ${policy}`;
+  if (isBudgetSpent(change.usage)) return `${next} will be refused: the total budget is spent.`;
   if (max === undefined)
     return fromPlan && `${next} may be refused. You may not see the limit that will apply.`;
   if (enforce === false) return undefined;

@@ -11,6 +11,7 @@ import { usePermissions } from "../app/permissions.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { useServices } from "../app/services.ts";
 import { Table } from "../app/table.tsx";
+import { BudgetList } from "../budgets/budget-list.tsx";
 import { UNITS } from "../counters/periods.ts";
 import { formatInteger, formatTimestamp } from "../format.ts";
 import { measureWords } from "../limits/measures.ts";
@@ -51,6 +52,7 @@ export function QuotaCard({
     SLOW_POLL_MS,
   );
   useLayoutEffect(refresh, [limit.grants.length, revision]);
+  const listed = useListedNames(policy);
   // The subject is polled more often than its list of grants.
   const shown = [...limit.grants, ...(grants.data ?? [])].find(({ id }) => id === voiding);
   const rebillable = useRebillable(limit, mayChange ? grants.data : undefined);
@@ -64,9 +66,16 @@ export function QuotaCard({
   return (
     <Card name={`quota-${policy}`} title={`Usage of ${policy}`}>
       {mayRead ? (
-        <Periods limit={limit} revision={revision} onRebill={mayChange ? setRebilling : undefined} />
+        <Periods {...{ limit, revision, listed }} onRebill={mayChange ? setRebilling : undefined} />
       ) : (
         <p class="faint">You need the read permission to see periods.</p>
+      )}
+      {limit.measure === undefined && (
+        <BudgetList
+          {...{ limit, revision, listed }}
+          mayChange={mayChange === true}
+          onSettled={callbacks.onSettled}
+        />
       )}
       <ReadStatus {...grants} />
       {rows.length > 0 && <h3>Grants</h3>}
@@ -94,10 +103,20 @@ export function QuotaCard({
   );
 }
 
-/** `onRebill` is absent if the user may not change the subject. */
-type PeriodsProps = QuotaProps & { readonly onRebill: ((row: UsageRow) => void) | undefined };
+/** Returns the names of the labels that a policy lists, or undefined if the page may not see the policy. */
+function useListedNames(policy: string): readonly string[] | undefined {
+  const [{ data }] = useLimits("policies", (client, options) => client.policies.list(options), SLOW_POLL_MS);
+  const rule = data?.find(({ name }) => name === policy);
+  return rule && (rule.labels ?? []);
+}
 
-function Periods({ limit: current, revision, onRebill }: PeriodsProps): VNode {
+interface PeriodsProps extends QuotaProps {
+  readonly listed: readonly string[] | undefined;
+  /** Undefined if the user may not change the subject. */
+  readonly onRebill: ((row: UsageRow) => void) | undefined;
+}
+
+function Periods({ limit: current, revision, listed = [], onRebill }: PeriodsProps): VNode {
   const { policy, subject, per, resetAt = Date.now() } = current;
   const { writer } = useServices();
   const [[range = 0, ...longer], setRanges] = useState(RANGES);
@@ -124,7 +143,7 @@ function Periods({ limit: current, revision, onRebill }: PeriodsProps): VNode {
       {rows.map((row) => (
         <AboveLimit key={row.key} row={row} />
       ))}
-      {shown && <Breakdown policy={policy} subject={subject} shown={shown} rows={rows} />}
+      {shown && <Breakdown {...{ policy, subject, shown, rows, listed }} />}
       <Table
         label={`Periods of ${policy}`}
         rows={rows}

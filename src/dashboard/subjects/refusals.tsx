@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { formatRefusal } from "../../base/index.ts";
+import { formatRefusal, visible } from "../../base/index.ts";
 import type { SubjectLimit } from "../../client/index.ts";
 import { Card } from "../app/card.tsx";
 import { ReadStatus } from "../app/read-status.tsx";
@@ -44,7 +44,7 @@ export function RefusalsCard({ subject, limits = [] }: RefusalsProps): VNode {
           Time: ({ at }) => formatTimestamp(at),
           Policy: ({ policy }) => policy,
           Reason: (refusal) =>
-            formatRefusal({ ...refusal, measure: measures.get(refusal.policy) }, formatInteger),
+            visible(formatRefusal({ ...refusal, measure: measures.get(refusal.policy) }, formatInteger)),
           Calls: ({ calls }) => formatInteger(calls),
         }}
       />
