@@ -124,11 +124,10 @@ it(
     expect(await violations(page)).toEqual([]);
     await caution.getByRole("link").click();
     await page.locator("#undo-a-mistaken-plan").waitFor();
-    for (const args of [
-      ["subject", "ada"],
-      ["plan", "assign", "ada", "--none", "--as-of", asOf.toISOString()],
-    ])
-      expect((await raftally([...args, "--url", node.url])).error).toContain("#undo-a-mistaken-plan");
+    const warn = async (...args: string[]) => (await raftally([...args, "--url", node.url])).error;
+    expect(await warn("subject", "ada")).toContain("raftally rebill images");
+    const undo = ["plan", "assign", "ada", "--none", "--as-of", asOf.toISOString()];
+    expect(await warn(...undo)).toContain("#undo-a-mistaken-plan");
     await page.goBack();
     await page
       .getByRole("table", { name: "Periods of images" })
