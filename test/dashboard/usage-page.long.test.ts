@@ -23,7 +23,10 @@ const EVENTS = Array.from({ length: 12 }, (_, at) => `<i>req-${at}`);
 /** Records 1,200, holds 4,000 and adds 34 without an event. Returns the keys of the current and the next week. */
 async function createUsage(client: RaftallyClient): Promise<readonly [current: string, next: string]> {
   const calendar = { zone: "Pacific/Auckland", anchor: new Date(Date.now() - 3 * DAY_MS) };
-  await client.policies.put("tokens", { max: 10_000, per: "week", zone: calendar.zone, lateEvents: "3d" });
+  // An import can seed a period with a negative value.
+  await client.set("tokens:globex", -500, { per: "week", zone: calendar.zone });
+  const settings = { max: 10_000, per: "week", zone: calendar.zone, lateEvents: "3d" } as const;
+  await client.policies.put("tokens", settings, { adopt: true });
   await client.policies.override("tokens", SUBJECT.subject, { anchor: calendar.anchor });
   await client.usage.record(EVENTS.map((event) => ({ ...SUBJECT, event, by: 100 })));
   await client.limit({ ...SUBJECT, cost: 4_000, event: "<i>running", hold: "1h" });
@@ -53,9 +56,7 @@ async function overrideBesideAnotherChange(page: Page, client: RaftallyClient): 
   expect(saved.override).toEqual({ ...override, max: 20_000n, enforce: false });
 }
 
-async function showCredit(page: Page, client: RaftallyClient, url: string): Promise<void> {
-  // An import can seed a period with a negative value.
-  await client.set("tokens:globex", -500, { per: "week", zone: "Pacific/Auckland" });
+async function showCredit(page: Page, url: string): Promise<void> {
   await page.goto(url + limitsAddress("tokens", "globex"));
   await page.locator(".limits-subject").getByText("10,500 left").waitFor();
   expect(await page.locator(".limits-parts span").getAttribute("style")).toBe("width: 0%;");
@@ -118,7 +119,7 @@ it("a subject's counter page shows the current period's usage, holds and events,
   await page.goto(url + listAddress({ search: `${BASE}:` }));
   await page.getByRole("row", { name: /5,240/ }).getByText("4,000 held").waitFor();
   await switchWithoutPolicy(page, client, url);
-  await showCredit(page, client, url);
+  await showCredit(page, url);
   expect(complaints.filter((text) => !text.includes("Failed to load resource"))).toEqual([]);
 
   const { token } = await client.createToken("acme", { read: [`${BASE}:`] });
