@@ -22,7 +22,8 @@ export function toLoggedLabels(
   // After a clock reset, a chain can get new events although `keepEvents` has dropped those with the text.
   if (chain.count !== chain.length) return labels;
   const first = (serial - chain.first) * NAMED_LABELS_MAX + 1;
-  return labels.map((label, at) => share(label, first + at) ?? label);
+  // A settlement can add labels to those of its hold. The references of any further labels would belong to the next event.
+  return labels.map((label, at) => (at < NAMED_LABELS_MAX ? (share(label, first + at) ?? label) : label));
 }
 
 /** @param read - returns the labels of the event with this serial. */

@@ -158,6 +158,19 @@ describe("a hold", () => {
     expect(node.sum("model=large")).toEqual([0n, 0n]);
   });
 
+  it("keeps each label of a settlement that then has more than five, and gives none to a later event", () => {
+    const node = new BudgetNode();
+    for (const event of ["a", "b"]) {
+      node.reserve(event, 5n, { ...WEB, model: "m", user: "ada" });
+      node.use(event, 3n, { region: "eu", status: "ok" });
+    }
+    node.use("c", 1n, { key: "k1", user: "ada" });
+    const six = "key=k1 model=m project=web region=eu status=ok user=ada";
+    expect(node.statement()).toEqual([six, six, "key=k1 user=ada"]);
+    expect(node.use("c", 1n).event?.isDuplicate).toBe(true);
+    expect(node.sum("user=ada")).toEqual([7n, 0n]);
+  });
+
   it("is settled by a check only as far as the budgets have room, but always with less", () => {
     const node = new BudgetNode({ "key=k1": 20n, "key=k2": 5n });
     for (const id of ["a", "b"]) node.reserve(id, 8n);
