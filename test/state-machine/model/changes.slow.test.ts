@@ -1,7 +1,7 @@
 /** Random histories under the invariants of change-invariants.ts. The other model tests and the simulator check them too. */
 
 import { expect, it } from "vitest";
-import { DAY_MS } from "../../../src/base/index.ts";
+import { DAY_MS, Prng } from "../../../src/base/index.ts";
 import {
   applyPayload,
   decodePayload,
@@ -10,9 +10,16 @@ import {
   payloadFormat,
 } from "../../../src/state-machine/index.ts";
 import { slowCases } from "../../support/cases.ts";
-import { WIDE } from "../generators/commands.ts";
+import { command, WIDE } from "../generators/commands.ts";
 import { erasureHistory } from "../generators/erasure-history.ts";
-import { limiterHistory } from "../generators/limiter-commands.ts";
+import {
+  check,
+  HOUR_MS,
+  limiterHistory,
+  putPolicy,
+  resetSubject,
+  START_MS,
+} from "../generators/limiter-commands.ts";
 import { planHistory } from "../generators/plan-commands.ts";
 import { MemoryTable } from "../kits/memory-table.ts";
 import { checkingChanges, collectChangeCases, withAuthors } from "./change-invariants.ts";
@@ -63,12 +70,31 @@ it("each change has one record in logs of cluster versions 11 and 12, and no row
   ).toEqual([]);
 });
 
+/** Logins and resets of two subjects. In `limiterHistory`, a reset rarely meets usage under `blockFor`. */
+function loginHistory(seed: number): Payload[] {
+  const prng = new Prng(seed);
+  const settings = { max: 2n, algorithm: "sliding", windowMs: HOUR_MS, blockMs: HOUR_MS } as const;
+  const draw = () => {
+    const subject = prng.pick(["ada", "eve"]);
+    if (prng.chance(0.05)) return putPolicy("login", { ...settings, enforce: prng.chance(0.5) });
+    return prng.chance(0.2) ? resetSubject("login", subject) : check({ policy: "login", subject, cost: 1n });
+  };
+  return Array.from({ length: 30 }, (_, at) => ({
+    elapsed: 0,
+    time: START_MS + (at * HOUR_MS) / 4,
+    items: (at === 0 ? [putPolicy("login", settings)] : Array.from({ length: 4 }, draw)).map((one) => ({
+      kind: "command",
+      command: command(one),
+    })),
+  }));
+}
+
 it("a short limit's reset has a record from cluster version 13 if it has a reason or lifts a block", () => {
   const formats = [FORMAT_11, FORMAT_12];
   const cases = collectChangeCases(() => {
-    for (let seed = 1; seed <= Math.max(60, slowCases(300)); seed++)
-      for (const format of formats)
-        run(limiterHistory(seed, 60, 0, 6).map((payload) => ({ ...payload, format })));
+    for (let seed = 1; seed <= Math.max(10, slowCases(100)); seed++)
+      for (const history of [loginHistory(seed), limiterHistory(seed, 60, 0, 6)])
+        for (const format of formats) run(history.map((payload) => ({ ...payload, format })));
   });
   const required = ["a reset with a reason", "a lifted block", "a routine reset"].flatMap((kind) =>
     formats.map((format) => `${kind} in payload format ${format}`),
