@@ -42,6 +42,13 @@ export function mergeLabels(reserved: Labels | undefined, given: Labels | undefi
   return sortLabels([...kept, ...given.filter((label) => !isNullLabel(label))]);
 }
 
+/** The first of the `reserved` labels to whose name `given` assigns another value, or null. */
+export function findReplaced(reserved: Labels | undefined, given: Labels | undefined): string | undefined {
+  return reserved?.find((label) =>
+    given?.some((other) => other !== label && hasName(other, labelName(label))),
+  );
+}
+
 /** Returns why the value is invalid, phrased to follow "The value". */
 export function labelValueProblem(value: string): string | undefined {
   const bytes = utf8Bytes(value);

@@ -80,6 +80,10 @@ export function mergeLabels(...lists: readonly (Labels | undefined)[]): Labels |
   return labels.length === 0 ? undefined : labels;
 }
 
+export function replacesLabel(held: Labels = [], given?: Labels): boolean {
+  return held.some((label) => !mergeLabels(held, given)?.includes(label));
+}
+
 export function lacksName(listed: readonly string[] = [], given: Labels = []): boolean {
   return listed.some((name) => !given.map(nameOf).includes(name));
 }

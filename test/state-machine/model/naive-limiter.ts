@@ -66,6 +66,7 @@ import {
   mayHaveBudget,
   mergeLabels,
   NaiveBudgets,
+  replacesLabel,
 } from "./naive-budgets.ts";
 import {
   CALENDARS_MAX,
@@ -1092,7 +1093,10 @@ export class NaiveLimiter {
       isDuplicate = periods.every(({ id }) => id?.state === "held");
       this.#note("reservations that replaced a lost hold", !isDuplicate);
       const resized = charges.findIndex(
-        ({ id, limit }) => id?.state === "held" && id.hold?.hold?.by !== limit.cost,
+        ({ id, limit }) =>
+          id?.state === "held" &&
+          (id.hold?.hold?.by !== limit.cost ||
+            ("policy" in limit && replacesLabel(id.hold?.labels, limit.labels))),
       );
       this.#note("reservations with another amount refused", isDuplicate && resized >= 0);
       if (isDuplicate && resized >= 0) return refusal("EVENT_CONFLICT", resized);

@@ -126,7 +126,7 @@ const putBudget = route({
     "The policy needs `per` and no `measure`, and must list the label's name in its `labels`.\n\n" +
     "A check is refused unless the recorded usage, the holds and its cost together fit each of its budgets, even with " +
     '`"enforce":false`. So is a resize. Usage events and increments are never refused, so they can exceed a budget. An increment ' +
-    "counts only in `total`.\n\n" +
+    "counts only in `total`. A reservation that is repeated with another value for one of its labels gets `EVENT_CONFLICT`.\n\n" +
     "A new budget counts the earlier usage of the running period. A refund lowers `total`, and the labels that it repeats. A reset or " +
     "a grant frees no budget, so raise `max` instead. Labels are flat: two projects that each have a key `k1` share the budget `key=k1`. " +
     "If a name leaves the policy's `labels`, its budgets still bind the calls that give it, until you delete them.\n\n" +

@@ -21,6 +21,13 @@ export function usedId(held: bigint | undefined): CommandRefusal {
   return { code: "EVENT_CONFLICT", detail: `This ID holds ${held}. Send that amount, or resize the hold.` };
 }
 
+export function heldUnder(label: string): CommandRefusal {
+  return {
+    code: "EVENT_CONFLICT",
+    detail: `This ID is held with the label ${label}. Send that label, or release the hold first.`,
+  };
+}
+
 export const NOT_ALLOCATED: CommandRefusal = {
   code: "EVENT_CONFLICT",
   detail: "This ID is held, or was counted without allocating numbers.",

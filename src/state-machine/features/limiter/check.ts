@@ -1,5 +1,6 @@
 /** Decides a check of limits. A log entry and a read run the same code, so that a dry run gives the same response. */
 
+import { findReplaced } from "../../labels.ts";
 import type { Draft } from "../../storage/encoding/wire.ts";
 import type { RuleRows } from "../../storage/rules/rule-rows.ts";
 import { EXPIRY_PASSED } from "../../storage/transaction/results.ts";
@@ -8,7 +9,7 @@ import type { EventResult, Verdict } from "../../types.ts";
 import { clampToInt64 } from "../../validate.ts";
 import type { Change, LimitView } from "../books/view.ts";
 import { CLOCK_SKEW } from "../counters/period-choice.ts";
-import { repeatedEvent, usedId } from "../events/events.ts";
+import { heldUnder, repeatedEvent, usedId } from "../events/events.ts";
 import { type Charge, type FoundRule, hasPeriods, openCharge } from "./charges.ts";
 import { classifyCall } from "./limit-events.ts";
 import { type Call, type EventStep, holdExpiry, type Meter, NOT_HELD } from "./meters.ts";
@@ -114,6 +115,9 @@ function repeatHold({ behavior }: LimitView, charges: readonly Charge[]): Return
   for (const [position, { limit, event }] of charges.entries()) {
     const held = event?.state === "held" ? event.hold?.hold?.by : limit.cost;
     if (held !== limit.cost) return { refusal: usedId(held), position };
+    // The caller would settle under a label whose budget no check has met.
+    const label = "policy" in limit ? findReplaced(event?.event?.labels, limit.labels) : undefined;
+    if (label !== undefined) return { refusal: heldUnder(label), position };
   }
   return "duplicate";
 }

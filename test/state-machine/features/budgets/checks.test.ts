@@ -86,6 +86,20 @@ describe("a check with labels", () => {
       budget: { name: "key=k1", used: 10n, isExceeded: false },
     });
   });
+
+  it("repeats a reservation only with the values that it holds, but may add a name", () => {
+    const node = new BudgetNode({ "key=k2": 0n });
+    node.reserve("a", 5n);
+    const repeat = (labels: Record<string, string | null>) =>
+      node.run({ ...call(5n, labels, { event: "a" }), hold: HOLD });
+    for (const key of ["k2", null])
+      expect(repeat({ ...WEB, key })).toMatchObject({
+        code: "EVENT_CONFLICT",
+        detail: expect.stringContaining("key=k1"),
+      });
+    expect(firstVerdict(repeat({ ...WEB, region: "eu" })).event).toMatchObject({ isDuplicate: true });
+    expect(node.sum("key=k1")).toEqual([0n, 5n]);
+  });
 });
 
 describe("a name that the policy lists", () => {
