@@ -70,7 +70,7 @@ it("each change has one record in logs of cluster versions 11 and 12, and no row
   ).toEqual([]);
 });
 
-/** Logins and resets of two subjects. In `limiterHistory`, a reset rarely meets usage under `blockFor`. */
+/** Logins and resets of two subjects, under a policy with `blockFor` that is not always enforced. */
 function loginHistory(seed: number): Payload[] {
   const prng = new Prng(seed);
   const settings = { max: 2n, algorithm: "sliding", windowMs: HOUR_MS, blockMs: HOUR_MS } as const;
@@ -90,7 +90,7 @@ function loginHistory(seed: number): Payload[] {
 }
 
 it("a short limit's reset has a record from cluster version 13 if it has a reason or lifts a block", () => {
-  const formats = [FORMAT_11, FORMAT_12];
+  const formats = [FORMAT_12, payloadFormat(13)];
   const cases = collectChangeCases(() => {
     for (let seed = 1; seed <= Math.max(10, slowCases(100)); seed++)
       for (const history of [loginHistory(seed), limiterHistory(seed, 60, 0, 6)])
