@@ -4,6 +4,7 @@ import { LocalCluster } from "../cluster/local-cluster.ts";
 import { ProcessCluster } from "../cluster/process-cluster.ts";
 import { backUp } from "./back-up.ts";
 import { BAD_NETWORK_SCENARIO } from "./bad-network.ts";
+import { BUDGETS_SCENARIO } from "./budgets.ts";
 import { changeMembers } from "./change-members.ts";
 import { CLOCK_SCENARIO } from "./clock-jump.ts";
 import { DEGRADED_NODE_SCENARIOS } from "./degraded-node.ts";
@@ -89,6 +90,7 @@ export const SCENARIOS: readonly Scenario[] = [
     ...onNodes(pauses),
   },
   ...LINK_SCENARIOS,
+  BUDGETS_SCENARIO,
   NAMESPACE_SCENARIO,
   LEAK_SCENARIO,
   CLOCK_SCENARIO,

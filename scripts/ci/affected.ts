@@ -67,7 +67,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
       "e2e/clock-reset",
       ...UPGRADES,
     ],
-    commands: [FUZZ],
+    commands: [FUZZ, ...chaos("budgets")],
   },
   "src/dashboard": {},
   "src/client/doctor": { tests: ["cli/doctor*", "dashboard/operations"] },

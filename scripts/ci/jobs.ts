@@ -33,6 +33,7 @@ export const MORE_CHAOS: readonly Job[] = chaos(
   "kill-all",
   "power-loss",
   "shared-requests",
+  "budgets",
   "rolling-restart",
   "change-members",
   "leak",
