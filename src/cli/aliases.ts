@@ -50,6 +50,7 @@ const COMMAND_ALIASES: ReadonlyMap<string, string> = new Map(
     credit: "grant add",
     grants: "grant list",
     void: "grant void",
+    budgets: "budget list",
     webhooks: "webhook list",
     revoke: "token revoke",
     tokens: "token list",

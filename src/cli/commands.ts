@@ -15,6 +15,7 @@ import { REPORT_COMMANDS } from "./counters/reports.ts";
 import { GRANT_COMMANDS, GRANT_GROUP } from "./credits/grants.ts";
 import { noticesCommand } from "./credits/notices.ts";
 import { applyExpiryCommand, eraseCommand } from "./erasure/commands.ts";
+import { BUDGET_COMMANDS, BUDGET_GROUP } from "./limiter/budgets.ts";
 import { limitCommand } from "./limiter/limit.ts";
 import { POLICY_COMMANDS, POLICY_GROUP } from "./limiter/policies.ts";
 import { PLAN_COMMANDS, PLAN_GROUP } from "./plans/commands.ts";
@@ -33,6 +34,7 @@ export const SECTIONS: Readonly<Record<string, readonly Command[]>> = {
     ...PLAN_COMMANDS,
     eraseCommand,
     ...GRANT_COMMANDS,
+    ...BUDGET_COMMANDS,
     ...METERING_COMMANDS,
     noticesCommand,
     changesCommand,
@@ -54,6 +56,7 @@ export const GROUPS: readonly CommandGroup[] = [
   POLICY_GROUP,
   PLAN_GROUP,
   GRANT_GROUP,
+  BUDGET_GROUP,
   WEBHOOK_GROUP,
   TOKEN_GROUP,
   ACCESS_GROUP,

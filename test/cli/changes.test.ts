@@ -82,6 +82,8 @@ it("each command that makes a change stores its --reason, and raftally changes s
     "access require --anyone-may increment=views:",
     "access open",
     "databases enable",
+    "budget set tokens acme total 150 --notify-at 80",
+    "budget delete tokens acme total",
   ];
   for (const [at, step] of steps.entries()) {
     cluster.service.time += 1_001;

@@ -72,6 +72,7 @@ it("named policies come with the whole plans that limit them, and without overri
   expect(policies.text).toEqual({
     ...{ max: 5, window: "1m", algorithm: "fixed", subjects: "text", enforce: false },
     ...{ zone: null, anchor: null, lateEvents: null, keepEvents: null, notifyAt: null, notifyBelow: null },
+    labels: null,
   });
   expect(plans).toEqual({ pro: { limits: { tokens: { max: 900 }, jobs: { max: 8 } } } });
 });

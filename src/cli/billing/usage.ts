@@ -15,6 +15,7 @@ import { parseExportTarget } from "../counters/export-target.ts";
 import type { USAGE_OPTIONS } from "../lazy-options.ts";
 import { formatMeasure } from "../limiter/measures.ts";
 import {
+  commandFailure,
   createClient,
   displayKey,
   EXIT,
@@ -40,7 +41,7 @@ function selectColumns({
   groupBy,
   overage,
   plans,
-}: ParsedBy<typeof USAGE_OPTIONS>["values"]): readonly (keyof Line)[] {
+}: ParsedBy<typeof USAGE_OPTIONS>["values"]): readonly (keyof Line | `labels.${string}`)[] {
   const amounts = groupBy ? ([groupBy, "used"] as const) : (["used", "held", "limit"] as const);
   return [
     ...PERIOD_COLUMNS,
@@ -62,8 +63,15 @@ function toLines(usage: UsageRow, withOverage: boolean): Line[] {
   return [...parts.map((part) => ({ ...period, ...part })), ...total];
 }
 
-function toCells({ plans = [], ...line }: Line): Readonly<Record<string, string | bigint | boolean>> {
-  return { ...line, plans: plans.map(({ plan = "no plan", from }) => `${plan} from ${from}`).join("; ") };
+function toCells(
+  { plans = [], ...line }: Line,
+  groupBy: UsageQuery["groupBy"],
+): Readonly<Record<string, string | bigint | boolean | undefined>> {
+  return {
+    ...line,
+    ...(groupBy?.startsWith("labels.") && { [groupBy]: line.label }),
+    plans: plans.map(({ plan = "no plan", from }) => `${plan} from ${from}`).join("; "),
+  };
 }
 
 interface Summary {
@@ -96,7 +104,8 @@ export async function writeUsage(
       limit: PAGE_MAX,
     };
     const rows = await prefetchFirst(readRows(createClient(parsed.values), query, overage, summary));
-    const lines = formatRecords(rows, format, { columns, cells: toCells, json: (line) => line });
+    const cells = (line: Line) => toCells(line, groupBy);
+    const lines = formatRecords(rows, format, { columns, cells, json: (line) => line });
     if (file === "-")
       for await (const batch of inBatches(lines))
         terminal.out(batch.map((line) => displayKey(terminal, line)).join("\n"));
@@ -116,16 +125,41 @@ async function* readRows(
   summary: Summary,
 ): AsyncGenerator<Line, void, void> {
   for await (const page of readPages(client, query)) {
-    const lines = page.usage.flatMap((row) => toLines(row, withOverage));
-    summary.rows += lines.length;
     summary.leftOut += page.leftOut;
     summary.measure ??= page.usage[0]?.measure;
     summary.closedTo = page.closedTo;
     for (const warning of page.warnings ?? [])
       if (!summary.warnings?.some(({ code }) => code === warning.code))
         summary.warnings = [...(summary.warnings ?? []), warning];
-    yield* lines;
+    for (const row of page.usage) {
+      const lines = toLines(
+        row.nextParts === undefined ? row : await completeParts(client, query, row),
+        withOverage,
+      );
+      summary.rows += lines.length;
+      yield* lines;
+    }
   }
+}
+
+async function completeParts(
+  { usage }: RaftallyClient,
+  { policy, groupBy }: UsageQuery,
+  { nextParts, parts = [], ...row }: UsageRow,
+): Promise<UsageRow> {
+  const all = [...parts];
+  for (let partsAfter = nextParts; partsAfter !== undefined;) {
+    const [further] = (await usage.page({ policy, groupBy, partsAfter })).usage;
+    if (further === undefined)
+      throw commandFailure(
+        "The output is incomplete.",
+        `The period ${row.key} was removed while its parts were read.`,
+        "the same command again",
+      );
+    all.push(...(further.parts ?? []));
+    partsAfter = further.nextParts;
+  }
+  return { ...row, parts: all };
 }
 
 /** Requests each page before it yields the previous one, so that the node and this process work at the same time. */

@@ -20,7 +20,7 @@ const TERMINAL_LINES_MAX = 50;
 
 export const changesCommand: Command = command({
   name: "changes",
-  summary: "list who changed a limit, a plan, a grant or a token",
+  summary: "list who changed a limit, a plan, a budget, a grant or a token",
   about: [
     "Lists the changes of the last 400 days, newest first. With a SUBJECT, lists its own changes and those of policies and " +
       "plans. The changes of tokens and webhooks need the operate permission.",

@@ -1,6 +1,6 @@
 /** `raftally grant`: the prepaid credit of a policy's subjects. */
 
-import { type GrantChange, printExact, type RaftallyClient } from "../../client/index.ts";
+import { type GrantChange, printExact, type RaftallyClient, type SubjectUsage } from "../../client/index.ts";
 import { confirmDeletion } from "../confirm.ts";
 import {
   CLIENT_OPTIONS,
@@ -49,8 +49,10 @@ async function describeChange(
   const line = formatChange(await change());
   // The change is made, so a failed read must not fail the command.
   const after = await policies.subject(policy, subject).catch(() => undefined);
-  const balance = after && `; ${subject} had ${before.remaining} left, and now has ${after.remaining}`;
-  return line + printable(balance ?? "");
+  if (after === undefined) return line;
+  const inQuota = ({ quotaRemaining, remaining }: SubjectUsage): bigint => quotaRemaining ?? remaining;
+  const cap = after.quotaRemaining === undefined ? "" : `, but only ${after.remaining} in the budget total`;
+  return line + printable(`; ${subject} had ${inQuota(before)} left, and now has ${inQuota(after)}${cap}`);
 }
 
 const add = command({

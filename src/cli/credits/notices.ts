@@ -16,9 +16,9 @@ import {
 
 export const noticesCommand: Command = command({
   name: "notices",
-  summary: "list the notices about thresholds, low credit and refusals",
+  summary: "list the notices about thresholds, low credit, budgets and refusals",
   about: [
-    "Lists the notices of a policy's --notify-at and --notify-below, of used-up credit and of refusals, oldest first. Prints the " +
+    "Lists the notices of a policy's --notify-at and --notify-below, of used-up credit, of budgets and of refusals, oldest first. Prints the " +
       "--cursor for the next run on standard error. To have them sent to you, see raftally webhook.",
   ],
   positionals: [],

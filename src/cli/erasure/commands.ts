@@ -8,7 +8,7 @@ export const eraseCommand: Command = command({
   summary: "remove everything that the policies store about subjects",
   about: [
     "Shows what is stored about each subject, asks for confirmation, and removes its counters, events, grants, " +
-      "overrides, plans, notices and changes in all policies. Rerun the command to resume if it is interrupted.",
+      "overrides, budgets, plans, notices and changes in all policies. Rerun the command to resume if it is interrupted.",
     "Without --force, a subject that has a plan, live credit, a period that is open or may be unbilled, or other counters " +
       "under POLICY:SUBJECT: is not erased. The command says what to do about it, erases the other subjects, and exits with 1. " +
       "If a subject may be partly erased, for example because it was used meanwhile, the exit code is 3.",

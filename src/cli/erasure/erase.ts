@@ -15,7 +15,7 @@ import {
 import { explainInterruption, findStopCode } from "./interruption.ts";
 import { Pace } from "./pace.ts";
 
-/** A node stops counting a subject's counters and grants at this number. */
+/** A node stops counting a subject's counters, grants and budgets at this number. */
 const COUNTED_MAX = 200;
 
 const USED_MEANWHILE =
@@ -130,8 +130,10 @@ async function eraseAll(
 function describe(subject: string, found: Erasure, isActive: boolean): string[] {
   const count = (number: number, noun: string): string[] =>
     number === 0 ? [] : [`${number < COUNTED_MAX ? "" : "at least "}${countOf(number, noun)}`];
-  const parts = found.policies.map(({ policy, network, counters, grants }) => {
-    const items = [...count(counters, "counter"), ...count(grants, "grant")].join(" and ") || "data";
+  const parts = found.policies.map(({ policy, network, counters, grants, budgets = 0 }) => {
+    const items =
+      [...count(counters, "counter"), ...count(grants, "grant"), ...count(budgets, "budget")].join(" and ") ||
+      "data";
     return `${items} in ${policy}${network === undefined ? "" : ` for the whole network ${network}`}`;
   });
   if (found.plans) parts.push("its plan history");

@@ -5,6 +5,9 @@
  * Rows are compared within a *slot*: one subject, time and label. A new row is a change if the slot has an imported row with the
  * same sign that the file lacks, unless refunds cancel all that the file lacks there.
  *
+ * Named labels are part of a derived ID, so a row also gets another ID if an import has other `--labels` than an earlier one. A stored
+ * row is compared with the new rows whose named labels do not contradict its own.
+ *
  * A reading that has grown simply raises its peak. It is a change only if it has fallen, and the earlier one is still the peak.
  */
 
@@ -14,6 +17,7 @@ import type { RaftallyClient, RecordedEvent } from "../../client/index.ts";
 import { Concurrency } from "./concurrency.ts";
 import { type FileRange, PeriodCounters } from "./period-counters.ts";
 import { derivePrefix, type ImportedEvent, isDerivedId } from "./usage-events.ts";
+import { encodeLabels, haveOtherValues, type RowLabels } from "./usage-labels.ts";
 import type { Measure } from "./usage-measures.ts";
 import { findOpenPeriods, type OpenPeriod } from "./usage-periods.ts";
 
@@ -25,10 +29,13 @@ const SHARED_EVENTS = 4_096;
 interface StoredRow {
   readonly event: string;
   readonly by: bigint;
+  readonly labels?: RowLabels | undefined;
 }
 
 interface ChangedRow {
   readonly row: ImportedEvent;
+  /** Set if the cluster has this very row, but with more or fewer named labels. */
+  readonly isRelabeled?: true;
   /** The sum of the slot's stored rows that the file lacks, or the peak that they have set. */
   readonly stored: bigint;
 }
@@ -37,6 +44,8 @@ export interface UsageFile extends FileRange {
   /** The period of each subject's earliest row, if it takes new events. */
   readonly earliestPeriods: ReadonlyMap<string, OpenPeriod>;
   readonly measure: Measure;
+  /** The names that the policy's checks must give. */
+  readonly listedLabels: readonly string[];
   readonly hasTypes: boolean;
   readonly isRounded: boolean;
 }
@@ -51,6 +60,25 @@ const contains = (period: OpenPeriod | undefined, at: number): boolean =>
 function findFallenReading(rows: readonly ImportedEvent[], [peak]: readonly StoredRow[]): ChangedRow[] {
   if (peak === undefined || rows.some(({ by }) => by >= peak.by)) return [];
   return rows.slice(0, 1).map((row) => ({ row, stored: peak.by }));
+}
+
+/** Pairs each stored row with at most one new row that differs from it only in which labels it has. */
+function findRelabeled(
+  added: readonly ImportedEvent[],
+  missing: readonly StoredRow[],
+): Map<ImportedEvent, StoredRow> {
+  const pairs = new Map<ImportedEvent, StoredRow>();
+  if ([...added, ...missing].every(({ labels }) => labels === undefined)) return pairs;
+  const unpaired = Map.groupBy(missing, ({ event }) => event.split("-", 2).join("-"));
+  for (const row of added) {
+    const twins = unpaired.get(derivePrefix(row).slice(0, -1)) ?? [];
+    const at = twins.findIndex(
+      ({ labels }) =>
+        !haveOtherValues(labels, row.labels) && encodeLabels(labels) !== encodeLabels(row.labels),
+    );
+    for (const twin of at < 0 ? [] : twins.splice(at, 1)) pairs.set(row, twin);
+  }
+  return pairs;
 }
 
 export class ChangedRows {
@@ -76,7 +104,7 @@ export class ChangedRows {
     this.#periods = new Map(file.earliestPeriods);
   }
 
-  /** Returns one row for each changed total. @param batches - the file's rows, with their derived IDs. */
+  /** Returns one row for each changed total, and each relabeled row. @param batches - the file's rows, with their derived IDs. */
   async find(batches: AsyncIterable<readonly ImportedEvent[]>): Promise<ChangedRow[]> {
     if (await this.#counters.isEmpty()) return [];
     for await (const batch of batches) {
@@ -96,18 +124,36 @@ export class ChangedRows {
   }
 
   #compare(added: readonly ImportedEvent[], missing: readonly StoredRow[]): ChangedRow[] {
-    return [...Map.groupBy(added, ({ traits }) => traits).values()].flatMap((rows) => {
-      const [sample] = rows;
-      const imported = missing.filter(
-        (one) =>
-          sample !== undefined && one.by !== 0n && isDerivedId(one.event) && this.#hasSameOrigin(sample, one),
-      );
-      if (this.#file.measure === "peak") return findFallenReading(rows, imported);
-      const signs = new Set(imported.map(isRefund));
-      const row = rows.find((one) => signs.has(isRefund(one)));
-      const stored = sum(imported) + sum(missing.filter(({ event }) => !isDerivedId(event)));
-      return row === undefined || stored + sum(rows.filter(isRefund)) === 0n ? [] : { row, stored };
-    });
+    const pairs = findRelabeled(added, missing);
+    const paired = new Set(pairs.values());
+    return [
+      ...[...pairs].map(([row, { by }]): ChangedRow => ({ row, stored: by, isRelabeled: true })),
+      ...this.#compareValues(
+        added.filter((row) => !pairs.has(row)),
+        missing.filter((row) => !paired.has(row)),
+      ),
+    ];
+  }
+
+  #compareValues(added: readonly ImportedEvent[], inSlot: readonly StoredRow[]): ChangedRow[] {
+    return [...Map.groupBy(added, ({ traits, labels }) => traits + encodeLabels(labels)).values()].flatMap(
+      (rows) => {
+        const [sample] = rows;
+        const missing = inSlot.filter(({ labels }) => !haveOtherValues(labels, sample?.labels));
+        const imported = missing.filter(
+          (one) =>
+            sample !== undefined &&
+            one.by !== 0n &&
+            isDerivedId(one.event) &&
+            this.#hasSameOrigin(sample, one),
+        );
+        if (this.#file.measure === "peak") return findFallenReading(rows, imported);
+        const signs = new Set(imported.map(isRefund));
+        const row = rows.find((one) => signs.has(isRefund(one)));
+        const stored = sum(imported) + sum(missing.filter(({ event }) => !isDerivedId(event)));
+        return row === undefined || stored + sum(rows.filter(isRefund)) === 0n ? [] : { row, stored };
+      },
+    );
   }
 
   /**
@@ -183,13 +229,13 @@ export class ChangedRows {
       const limit = cursor === undefined ? FIRST_PAGE_EVENTS : share;
       const page = await this.#client.events(key, { order: "newest", limit, cursor });
       const isPeak = this.#file.measure === "peak";
-      for (const { event, by: counted, requested = counted, at, label } of page.events) {
+      for (const { event, by: counted, requested = counted, at, label, labels } of page.events) {
         const by = isPeak ? requested : counted;
         if (isPeak && by !== page.value - page.held) continue;
         const time = new Date(at).getTime();
         if (time < earliest || time > this.#file.last || (by >= 0 && !isDerivedId(event))) continue;
         const slot = toSlot(subject, time, label);
-        this.#missing.set(toRowName(subject, event), { event, by: BigInt(by), slot });
+        this.#missing.set(toRowName(subject, event), { event, by: BigInt(by), labels, slot });
         this.#slots.set(slot, this.#slots.get(slot));
       }
       oldest = page.events.at(-1) ?? oldest;

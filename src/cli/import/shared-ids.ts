@@ -16,9 +16,9 @@ const LISTED_CELLS_MAX = 50;
 
 type Events = RecordImport<ImportedEvent>;
 
-/** Saves a pass over the file if `--where` selects only by subject, type or label, which derived IDs include. */
-export function mayShareIds({ conditions }: Events, { subject, traits }: EventColumns): boolean {
-  const isInId = (column: Column): boolean => subject.includes(column) || traits.includes(column);
+/** Saves a pass over the file if `--where` selects only by subject, type or labels, which derived IDs include. */
+export function mayShareIds({ conditions }: Events, { subject, traits, labels }: EventColumns): boolean {
+  const isInId = (column: Column): boolean => [...subject, ...traits, ...labels].includes(column);
   return conditions.some(({ columns, wanted }) => wanted[0] !== "*" && !columns.every(isInId));
 }
 

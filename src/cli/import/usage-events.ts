@@ -15,6 +15,13 @@ import { type Amount, addAmounts, formatFine, toExact } from "./rounding.ts";
 import type { Values } from "./run.ts";
 import { isTotalLabel } from "./totals.ts";
 import {
+  encodeLabels,
+  findLabelSources,
+  type LabelSource,
+  parseLabels,
+  type RowLabels,
+} from "./usage-labels.ts";
+import {
   findActivity,
   findIdleRow,
   type Measure,
@@ -30,6 +37,7 @@ export interface ImportedEvent extends Item {
   readonly at: number;
   readonly hasZone: boolean;
   readonly label: string | undefined;
+  readonly labels: RowLabels | undefined;
   /** The type and the label. Their columns are found by name, so that `--label-column` changes no derived ID. */
   readonly traits: string;
   /** The time as the file has it, which is `at` unless the time has no zone. */
@@ -40,7 +48,10 @@ export interface ImportedEvent extends Item {
 }
 
 export type EventColumns = Readonly<
-  Record<"subject" | "time" | "value" | "ID" | "label" | "type" | "traits" | "activity", readonly Column[]>
+  Record<
+    "subject" | "time" | "value" | "ID" | "label" | "labels" | "type" | "traits" | "activity",
+    readonly Column[]
+  >
 >;
 
 const SAMPLE_ROWS = 1_000;
@@ -78,6 +89,7 @@ export function findEventColumns(all: readonly Column[], values: Values, measure
     value: countsIds || values.valueColumn === "none" ? [] : requireRole(all, "value", values, orRows),
     ID,
     label: measure === "peak" ? [] : findRole(all, "label", values),
+    labels: findLabelSources(all, values).flatMap(({ columns }) => columns),
     type,
     traits: [...type, ...findNamed(others, NAMES.label)],
     activity: countsIds ? findActivity(all, values) : [],
@@ -119,6 +131,7 @@ interface EventOptions {
   readonly order: DateOrder | undefined;
   readonly mark: DecimalMark | undefined;
   readonly scaling: Scaling;
+  readonly labelSources: readonly LabelSource[];
   /** The ignored columns that an earlier import may have used as IDs. */
   readonly unusedIds: readonly Column[];
 }
@@ -147,7 +160,7 @@ export function findTotal(
 export function parseEvent(
   row: RecordRow,
   columns: EventColumns,
-  { measure, zone, order, mark, scaling, unusedIds }: EventOptions,
+  { measure, zone, order, mark, scaling, labelSources, unusedIds }: EventOptions,
 ): ImportedEvent | Invalid {
   const subject = readCell(row, columns.subject, ":") ?? "";
   const id = columns.ID.length === 0 ? undefined : (readCell(row, columns.ID) ?? "");
@@ -160,6 +173,9 @@ export function parseEvent(
   if (problem !== undefined) return problem;
   if (label !== undefined && utf8Bytes(label) > LABEL_BYTES_MAX)
     return { why: `the label ${quote(label)} has more than ${LABEL_BYTES_MAX} bytes`, advice: FIX };
+  const named = parseLabels(row, labelSources);
+  if ("why" in named) return named;
+  const { labels } = named;
   const time = parseTime(readCell(row, columns.time), zone, order);
   if ("why" in time) return time;
   const factor = BigInt(scaling.scale ?? 1);
@@ -180,7 +196,7 @@ export function parseEvent(
     line: row.line,
     identity:
       id === undefined
-        ? formatContent({ subject, writtenAt, by, rounding, scale: factor, traits })
+        ? formatContent({ subject, writtenAt, by, rounding, scale: factor, traits }) + encodeLabels(labels)
         : `${subject}\n${id}`,
     writtenAt,
     scale: factor,
@@ -191,6 +207,7 @@ export function parseEvent(
     at: time.at,
     hasZone: time.local === undefined,
     label,
+    labels,
     traits,
     otherIds: unusedIds.flatMap((column) => {
       const event = readCell(row, [column]);
@@ -214,19 +231,22 @@ function unscale({ by, rounding, scale }: Content): bigint | number {
   return by % scale === 0n ? by / scale : Number(by) / Number(scale);
 }
 
-/** The start of the derived IDs of all rows with this content. */
+/** The start of the derived IDs of all rows with this content, whatever their named labels. */
 export function derivePrefix(content: Content): string {
   return `import-${hash("sha256", formatContent(content)).slice(0, 24)}-`;
 }
 
 export function isDerivedId(event: string): boolean {
-  return /^import-[0-9a-f]{24}-[0-9]+$/.test(event);
+  return /^import-[0-9a-f]{24}-(?:[0-9a-f]{16}-)?[0-9]+$/.test(event);
 }
 
 /**
  * Gives an ID to a row that has none. Equal rows are numbered, so each counts once in any order of the file. Clusters store
- * these IDs: if they changed, a rerun would count everything again.
+ * these IDs: if they changed, a rerun would count everything again. Rows with other named labels are not equal, or a file in
+ * another order would count a row under the labels of its twin.
  */
 export function deriveId(item: ImportedEvent, occurrence: number): ImportedEvent {
-  return { ...item, event: derivePrefix(item) + occurrence };
+  const labels =
+    item.labels === undefined ? "" : `${hash("sha256", encodeLabels(item.labels)).slice(0, 16)}-`;
+  return { ...item, event: derivePrefix(item) + labels + occurrence };
 }

@@ -26,6 +26,8 @@ export function refuseOptions(measure: Measure, all: readonly Column[], values: 
     throw new ImportError(`${policy}, so each ID counts as 1.`, "the command without --scale");
   if (measure === "peak" && values.valueColumn === "none")
     throw new ImportError(`${policy}, so each row needs a reading.`, "--value-column with the readings");
+  if (measure !== undefined && values.labels !== undefined)
+    throw new ImportError(`${policy}, which takes no named labels.`, "the command without --labels");
   if (measure === "peak" && labelColumn !== "none")
     throw new ImportError(`${policy}, which takes no labels.`, "the command without --label-column");
 }

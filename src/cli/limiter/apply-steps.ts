@@ -2,20 +2,24 @@
 
 import { countOf } from "../../base/index.ts";
 import {
+  type Json,
   OutcomeUnknown,
+  printExact,
   type RaftallyClient,
   RaftallyError,
   type ReasonOptions,
   Refused,
 } from "../../client/index.ts";
 import { CommandFailure, EXIT } from "../shared/index.ts";
-import { type Diff, formatTarget } from "./policy-changes.ts";
+import { type Diff, type DiffTarget, formatTarget } from "./policy-changes.ts";
 
 export interface Step extends Diff {
   readonly run: (client: RaftallyClient, options: ReasonOptions) => Promise<unknown>;
   /** The limits of a plan that change or have a warning, which are printed instead of the step. */
   readonly parts?: readonly Diff[];
 }
+
+export const DRY_RUN = { dryRun: true } as const;
 
 const CONCURRENT_REQUESTS_MAX = 32;
 
@@ -67,10 +71,7 @@ export function toChunks<T>(items: readonly T[]): T[][] {
 }
 
 /** Makes a refusal name the part of the file that caused it. */
-export async function naming<T>(
-  target: Pick<Diff, "plan" | "policy" | "subject">,
-  check: Promise<T>,
-): Promise<T> {
+export async function naming<T>(target: DiffTarget, check: Promise<T>): Promise<T> {
   try {
     return await check;
   } catch (error) {
@@ -91,4 +92,9 @@ export function unlessRefused<T>(code: string, check: Promise<T>): Promise<T | u
   return check.catch((error: unknown) =>
     error instanceof Refused && error.code === code ? undefined : Promise.reject(error),
   );
+}
+
+/** Equal settings have the same text, whatever the order of their fields. */
+export function formatFields(settings: object): string {
+  return printExact(Object.entries(settings).sort(([a], [b]) => (a < b ? -1 : 1)) as Json);
 }

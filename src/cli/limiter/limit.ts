@@ -7,7 +7,7 @@ import {
   formatExactDuration,
   formatRefusal,
 } from "../../base/index.ts";
-import { type Limit, type LimitResult, printExact } from "../../client/index.ts";
+import { type Json, type Limit, type LimitResult, printExact } from "../../client/index.ts";
 import { EVENT_OPTION, noteEvent } from "../counters/changes.ts";
 import { PERIOD_OPTIONS } from "../counters/period-options.ts";
 import {
@@ -18,9 +18,11 @@ import {
   EXIT,
   explainingErrors,
   int64,
+  labelValues,
   omitUndefined,
   optional,
   type ParsedBy,
+  printable,
   SHARED,
   type Terminal,
   text,
@@ -28,6 +30,7 @@ import {
   UsageError,
   WRITE_EXITS,
 } from "../shared/index.ts";
+import { formatBudget } from "./policy-changes.ts";
 import { fieldOptions, givenFields } from "./rule-options.ts";
 
 const OPTIONS = {
@@ -42,6 +45,12 @@ const OPTIONS = {
     placeholder: "WHEN",
     help: "With --event: reserve the cost until WHEN, a duration such as 5m or a timestamp. A concurrency limit also takes forever.",
     read: text,
+  }),
+  labels: optional("labels", {
+    placeholder: "NAME=VALUE[,…]",
+    help: "Count the call under these labels, and check their budgets. Give each name that the policy lists, as NAME= if the call has no value for it.",
+    read: labelValues,
+    isList: true,
   }),
   release: toggle("release", "With --event: count nothing, and free the event's slot."),
   dryRun: toggle("dry-run", "Print the usual result, but count nothing."),
@@ -74,6 +83,10 @@ export const limitCommand = command({
       line: "raftally limit tokens acme --cost 500 --dry-run",
     },
     {
+      description: "spend from the budgets of a project and a key",
+      line: "raftally limit spend acme --cost 10 --labels project=web,key=k1",
+    },
+    {
       description: "allow 5 alerts in any hour, without a policy",
       line: "raftally limit alerts:disk --max 5 --window 1h --algorithm sliding",
     },
@@ -85,9 +98,7 @@ export const limitCommand = command({
     return explainingErrors(parsed, terminal, `check the limit "${parsed.positionals[0]}"`, async () => {
       const options = { dryRun, ...omitUndefined({ idempotencyKey }) };
       const { position, limits, ...result } = await createClient(parsed.values).limit(limit, options);
-      terminal.out(
-        json ? printExact({ ...result, slot: result.slot && { ...result.slot } }) : formatResult(result),
-      );
+      terminal.out(json ? printExact(result as object as Json) : formatResult(result));
       if (!json && !result.allowed) terminal.error(explainResult(result, parsed));
       if (!json) noteRepeat(terminal, result, parsed.values.cost);
       if (dryRun && !json) terminal.error("(dry run: nothing was counted)");
@@ -97,14 +108,15 @@ export const limitCommand = command({
 });
 
 function toLimit({ positionals: [name = "", subject], values }: ParsedBy<typeof OPTIONS>): Limit {
-  const { cost, at, event, hold, release } = values;
+  const { cost, at, event, hold, labels, release } = values;
   const rule = givenFields("rule", values);
   if (hold !== undefined && event === undefined)
     throw new UsageError("--hold needs --event with an ID for the hold", "limit");
-  const call = { cost, ...omitUndefined({ at, event, hold }), ...(release && { release }) };
+  const call = { cost, ...omitUndefined({ at, event, hold, labels }), ...(release && { release }) };
   if (subject === undefined) {
     if (rule.max === undefined)
       throw new UsageError("specify a SUBJECT for a policy, or --max for a key", "limit");
+    if (labels !== undefined) throw new UsageError("--labels needs a policy and a SUBJECT", "limit");
     return { key: name, max: rule.max, algorithm: "fixed", ...rule, ...call };
   }
   const [flag] = Object.keys(rule);
@@ -123,8 +135,13 @@ function noteRepeat(terminal: Terminal, result: Omit<LimitResult, "position">, c
 }
 
 function explainResult(result: Omit<LimitResult, "position">, parsed: ParsedBy<typeof OPTIONS>): string {
-  const { limit, used, held = 0n, remaining } = result;
+  const { limit, used, held = 0n, budget } = result;
   const { cost, window } = parsed.values;
+  if (budget?.allowed === false) {
+    const { name, max, remaining } = budget;
+    return printable(formatRefusal({ cost, limit: max, remaining, cause: "budget", budget: name }));
+  }
+  const remaining = result.quotaRemaining ?? result.remaining;
   const kind = window === undefined ? findLimitKind(result.key, result.windowMs) : "rate";
   const room = limit - used - held;
   const hasBalance =
@@ -136,7 +153,7 @@ function explainResult(result: Omit<LimitResult, "position">, parsed: ParsedBy<t
 }
 
 function formatResult(result: Omit<LimitResult, "position">): string {
-  const { allowed, exceeded, remaining, limit, resetAt, retryAfterMs } = result;
+  const { allowed, exceeded, remaining, limit, resetAt, retryAfterMs, budget } = result;
   const exceedsLimit = remaining > 0n && remaining > limit - result.used - (result.held ?? 0n);
   const amount = exceedsLimit || limit === 0n ? `${remaining} left` : `${remaining} of ${limit} left`;
   const measured = {
@@ -144,7 +161,9 @@ function formatResult(result: Omit<LimitResult, "position">): string {
     peak: `peak ${result.used}, `,
     sum: "",
   };
-  const left = `${measured[result.measure ?? "sum"]}${amount}${exceedsLimit ? " with credit or overage" : ""}${result.held ? ` (${result.held} held)` : ""}`;
+  const inQuota = `${measured[result.measure ?? "sum"]}${amount}${exceedsLimit ? " with credit or overage" : ""}${result.held ? ` (${result.held} held)` : ""}`;
+  const isLimitedByBudget = budget !== undefined && (!budget.allowed || result.quotaRemaining !== undefined);
+  const left = isLimitedByBudget ? formatBudget(budget) : inQuota;
   if (exceeded)
     return `allowed, because the limit is not enforced: ${result.used}${limit > 0n ? ` of ${limit}` : ""} used`;
   if (result.released) return `released: ${left}`;

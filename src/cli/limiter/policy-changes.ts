@@ -1,16 +1,26 @@
-/** Prints the settings of policies, overrides and plans, and the differences that a change makes. */
+/** Prints the settings of policies, overrides, budgets and plans, and the differences that a change makes. */
 
 import { countOf, durationMs, type FieldName, fieldNames } from "../../base/index.ts";
 import {
   type Assignment,
+  type Budget,
   type Json,
   type Override,
   type Policy,
   type PolicyChange,
   printExact,
+  type RaftallyClient,
 } from "../../client/index.ts";
 import { confirmDeletion } from "../confirm.ts";
-import { printable, type Terminal } from "../shared/index.ts";
+import {
+  type ClientValues,
+  createClient,
+  EXIT,
+  explainingErrors,
+  type Parsed,
+  printable,
+  type Terminal,
+} from "../shared/index.ts";
 
 /** The rate comes first. */
 const FIELDS = [...new Set<FieldName>(["max", "window", "per", ...fieldNames("policy")])];
@@ -22,8 +32,9 @@ export interface Diff {
   readonly plan?: string;
   /** Absent if the change is about a whole plan. */
   readonly policy?: string;
-  /** Set if the change is about an override. */
+  /** Set if the change is about an override or a budget. */
   readonly subject?: string;
+  readonly budget?: string;
   readonly before: (Settings & Partial<Pick<Policy, "overrides">>) | undefined;
   readonly after: (Settings & Partial<PolicyChange>) | undefined;
   readonly startsPeriod?: boolean;
@@ -31,8 +42,11 @@ export interface Diff {
   readonly warnings?: PolicyChange["warnings"];
 }
 
+export type DiffTarget = Pick<Diff, "plan" | "policy" | "subject" | "budget">;
+
 /** The result is not escaped for a terminal. */
-export function formatTarget({ plan, policy, subject }: Pick<Diff, "plan" | "policy" | "subject">): string {
+export function formatTarget({ plan, policy, subject, budget }: DiffTarget): string {
+  if (budget !== undefined) return `budget ${policy} "${subject}" ${budget}`;
   if (plan !== undefined) return policy === undefined ? `plan ${plan}` : `plan ${plan}, policy ${policy}`;
   return subject === undefined ? `policy ${policy}` : `override ${policy} "${subject}"`;
 }
@@ -43,7 +57,7 @@ export function formatSettings(settings: Settings | Override): string {
 }
 
 export function printChange(terminal: Terminal, change: Diff, json: boolean): void {
-  const { plan, policy, subject, before, after, startsPeriod } = change;
+  const { plan, policy, subject, budget, before, after, startsPeriod } = change;
   const all = [...(after?.warnings ?? []), ...(change.warnings ?? [])];
   const warnings = all.length > 0 ? all.map((warning) => ({ ...warning })) : undefined;
   const [old, wanted] = [before, after].map((settings) => settings && settingsJson(settings));
@@ -53,7 +67,7 @@ export function printChange(terminal: Terminal, change: Diff, json: boolean): vo
   const target = printable(formatTarget(change));
   if (json)
     terminal.out(
-      printExact({ plan, policy, subject, changed: !isSame, before: old, after: wanted, warnings }),
+      printExact({ plan, policy, subject, budget, changed: !isSame, before: old, after: wanted, warnings }),
     );
   else if (isSame)
     terminal.out(`= ${target}: ${after === undefined ? "does not exist" : formatSettings(after)}`);
@@ -68,6 +82,33 @@ export function printChange(terminal: Terminal, change: Diff, json: boolean): vo
   }
   if (!json)
     for (const { detail } of warnings ?? []) terminal.error(`Warning: ${target}: ${printable(detail)}`);
+}
+
+/** Makes a change, or its dry run, and prints the differences. `change` returns undefined if the user declines. */
+export function runChange(
+  parsed: Parsed<ClientValues & { readonly dryRun: boolean }>,
+  terminal: Terminal,
+  operation: string,
+  change: (client: RaftallyClient) => Promise<Diff | undefined>,
+): Promise<number> {
+  const { json, dryRun } = parsed.values;
+  return explainingErrors(parsed, terminal, operation, async () => {
+    const made = await change(createClient(parsed.values));
+    if (made === undefined) return EXIT.refused;
+    printChange(terminal, made, json);
+    if (dryRun && !json) terminal.error("(dry run: nothing was changed)");
+    return EXIT.done;
+  });
+}
+
+/** Asks for confirmation if the changes delete budgets, which customers may have set themselves since the file was written. */
+export async function confirmLostBudgets(terminal: Terminal, changes: readonly Diff[]): Promise<boolean> {
+  const losses = changes.filter(({ budget, after }) => budget !== undefined && after === undefined);
+  if (losses.length === 0) return true;
+  terminal.error(
+    `--prune deletes ${countOf(losses.length, "budget")} that the file lacks. --dry-run lists them.`,
+  );
+  return confirmDeletion(terminal, "the budgets", "Nothing was changed.");
 }
 
 /** Asks for confirmation if the changes delete a policy that has overrides, which no file may be able to restore. */
@@ -109,6 +150,10 @@ function settingsJson(settings: Settings): Readonly<Record<string, Json>> {
   return Object.fromEntries(
     FIELDS.flatMap((name) => (shown[name] === undefined ? [] : [[name, shown[name]]])),
   );
+}
+
+export function formatBudget({ name, max, held, remaining }: Budget): string {
+  return printable(`${remaining} of ${max} left${held ? ` (${held} held)` : ""} in the budget ${name}`);
 }
 
 export function formatAssignment({ subject, plan, next, anchor, zone }: Assignment): string {

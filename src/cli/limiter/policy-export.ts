@@ -1,9 +1,10 @@
 /** `raftally policy export`: prints the file that `raftally policy apply` reads. */
 
-import { fieldNames, KEPT_FIELDS } from "../../base/index.ts";
+import { fieldNames, KEPT_FIELDS, TOTAL_BUDGET } from "../../base/index.ts";
 import { type Policy, printExact, type RaftallyClient, Refused } from "../../client/index.ts";
 import type { POLICY_EXPORT_OPTIONS } from "../lazy-options.ts";
 import { createClient, EXIT, explainingErrors, type ParsedBy, type Terminal } from "../shared/index.ts";
+import { findBudgetConflict, listBudgets, readPolicyBudgets } from "./budget-apply.ts";
 import { readOverrides } from "./policy-apply.ts";
 import type { Settings } from "./policy-changes.ts";
 
@@ -20,7 +21,8 @@ export function exportPolicies(
       // A file cannot spell `auto`, which a new policy without `per` gets by default.
       const mode = subjectMode === "auto" ? undefined : (subjectMode ?? subjects ?? "text");
       const overrides = values.withOverrides ? await exportOverrides(client, name) : undefined;
-      policies.push([name, { ...toFields(policy, "policy"), subjects: mode, overrides }]);
+      const budgets = values.withBudgets ? await exportBudgets(client, policy, terminal) : undefined;
+      policies.push([name, { ...toFields(policy, "policy"), subjects: mode, overrides, budgets }]);
     }
     const plans = values.withPlans ? await exportPlans(client, names) : undefined;
     terminal.out(printExact({ policies: Object.fromEntries(policies), plans }, 2));
@@ -46,6 +48,21 @@ function toFields(settings: Settings, scope: "policy" | "override"): object {
 async function exportOverrides({ policies }: RaftallyClient, policy: string): Promise<object> {
   const overrides = [...(await readOverrides(policies, policy))];
   return Object.fromEntries(overrides.map(([subject, own]) => [subject, toFields(own, "override")]));
+}
+
+async function exportBudgets(
+  client: RaftallyClient,
+  policy: Policy,
+  terminal: Terminal,
+): Promise<object | undefined> {
+  if (findBudgetConflict(policy, TOTAL_BUDGET) !== undefined) return undefined;
+  const stored = await readPolicyBudgets(client, policy.name);
+  const conflicts = listBudgets(stored).flatMap(({ budget }) => findBudgetConflict(policy, budget) ?? []);
+  for (const conflict of new Set(conflicts))
+    terminal.error(
+      `Warning: some budgets of ${policy.name} cannot be restored from this file, because ${conflict}.`,
+    );
+  return Object.fromEntries([...stored].map(([subject, own]) => [subject, Object.fromEntries(own)]));
 }
 
 /** A plan is exported with all its limits, because applying it replaces them all. */

@@ -3,15 +3,23 @@
 import { type FieldName, type FieldScope, fieldNames, mapFields, POLICY_FIELDS } from "../../base/index.ts";
 import type { PolicySettings } from "../../client/index.ts";
 import { PERIOD_OPTIONS } from "../counters/period-options.ts";
-import { choice, int64, type Option, omitUndefined, optional, text, toggle } from "../shared/index.ts";
+import {
+  choice,
+  int64,
+  type Option,
+  omitUndefined,
+  optional,
+  text,
+  toggle,
+  type ValueResult,
+} from "../shared/index.ts";
 
 export const toFlag = (name: string): string => name.replace(/[A-Z]/g, "-$&").toLowerCase();
 
-function readPercentages(given: string) {
+export function readPercentages(given: string): ValueResult<readonly number[]> {
   const words = given.split(",").map((word) => word.trim());
   return (
-    words.map((word) => int64(word)).find(({ ok }) => !ok) ??
-    ({ ok: true, value: words.map(Number) } as const)
+    words.map((word) => int64(word)).find((result) => !result.ok) ?? { ok: true, value: words.map(Number) }
   );
 }
 

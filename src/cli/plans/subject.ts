@@ -2,6 +2,7 @@
 
 import { formatRefusal } from "../../base/index.ts";
 import {
+  type Budget,
   type Json,
   printExact,
   type RaftallyClient,
@@ -10,6 +11,7 @@ import {
   type UsageRow,
 } from "../../client/index.ts";
 import { LONGEST_PERIOD_MS, type PeriodUnit } from "../../state-machine/index.ts";
+import { unlessTooOld } from "../limiter/budget-apply.ts";
 import { formatMeasure } from "../limiter/measures.ts";
 import { formatAssignment } from "../limiter/policy-changes.ts";
 import {
@@ -24,8 +26,23 @@ import {
 } from "../shared/index.ts";
 
 const PAST_PERIODS = 12;
+const BUDGETS_MAX = 20;
 
-async function readQuota({ grants, usage }: RaftallyClient, limit: SubjectLimit, terminal: Terminal) {
+/** Reads the first budgets by name. `total` sorts after most labels, so it comes from the limit. */
+async function readBudgets({ budgets }: RaftallyClient, { policy, subject, measure, budget }: SubjectLimit) {
+  const page = measure
+    ? undefined
+    : await unlessTooOld(budgets.page(policy, subject, { limit: BUDGETS_MAX }));
+  const listed: Budget[] = [...(page?.budgets ?? [])];
+  if (budget !== undefined && !listed.some(({ name }) => name === budget.name)) {
+    const { allowed, ...total } = budget;
+    listed.push(total);
+  }
+  return { listed, hasMore: page?.cursor !== undefined };
+}
+
+async function readQuota(client: RaftallyClient, limit: SubjectLimit, terminal: Terminal) {
+  const { grants, usage } = client;
   const { policy, subject, per, resetAt } = limit;
   const warn = (detail: string): void => terminal.error(`Warning: ${policy}: ${printable(detail)}`);
   const named = <Row>(rows: readonly Row[] = []) => rows.map((row) => ({ policy, ...row }));
@@ -50,7 +67,10 @@ async function readQuota({ grants, usage }: RaftallyClient, limit: SubjectLimit,
   for (const { key, aboveLimit } of periods) if (aboveLimit) warn(formatAboveLimit(key, aboveLimit));
   const latest = periods.sort((a, b) => b.start.localeCompare(a.start)).slice(0, PAST_PERIODS + 1);
   const [running] = latest.length > 0 ? (await usage.page({ policy, subject, groupBy: "day" })).usage : [];
+  const budgets = await readBudgets(client, limit);
   return {
+    budgets: named(budgets.listed),
+    moreBudgets: budgets.hasMore ? [policy] : [],
     grants: named(await grants.list(policy, subject)),
     periods: named(latest.map(({ parts, ...row }) => row)),
     days: named(running?.parts),
@@ -74,7 +94,7 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
       const measures = new Map(limits.map(({ policy, measure }) => [policy, measure]));
       const explained = refusals.map((one) => ({ ...one, measure: measures.get(one.policy) }));
       const reasons = new Set(explained.map((one) => `Refused by ${one.policy}: ${formatRefusal(one)}`));
-      if (reasons.size > 0) for (const line of ["", ...reasons]) terminal.out(line);
+      if (reasons.size > 0) for (const line of ["", ...reasons]) terminal.out(printable(line));
       if (missing.length > 0) terminal.error(`Warning: the refusals of ${missing.join(", ")} are missing.`);
     };
     const subject = await client.subjects.get(name).catch((error: unknown) => {
@@ -84,14 +104,15 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
     });
     const quotas: Awaited<ReturnType<typeof readQuota>>[] = [];
     for (const limit of subject.limits) if (limit.per) quotas.push(await readQuota(client, limit, terminal));
+    const budgets = quotas.flatMap((one) => one.budgets);
+    const moreBudgets = quotas.flatMap((one) => one.moreBudgets);
     const grants = quotas.flatMap((one) => one.grants);
     const periods = quotas.flatMap((one) => one.periods);
     const days = quotas.flatMap((one) => one.days);
     const labels = quotas.flatMap((one) => one.labels);
     if (parsed.values.json) {
-      terminal.out(
-        printExact({ ...subject, refusals, since, missing, grants, periods, days, labels } as object as Json),
-      );
+      const details = { refusals, since, missing, budgets, moreBudgets, grants, periods, days, labels };
+      terminal.out(printExact({ ...subject, ...details } as object as Json));
       return EXIT.done;
     }
     const limits = subject.limits.map((one) => ({
@@ -110,6 +131,9 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
       if (measure !== undefined) terminal.out(`${policy} has the ${formatMeasure(measure)}.`);
       if (blockedUntil !== undefined) terminal.out(`Blocked by ${policy} until ${blockedUntil}.`);
     }
+    if (budgets.length > 0) print("Budgets:", budgets, "policy", "name", "max", "used", "held", "remaining");
+    for (const policy of moreBudgets)
+      terminal.out(`To see all budgets, run "raftally budget list ${policy} SUBJECT".`);
     printRefusals(subject.limits);
     print("Grants:", grants, "policy", "id", "state", "amount", "remaining", "expiresAt");
     const carried = periods.some((row) => row.carried) ? (["carried"] as const) : [];
@@ -117,7 +141,7 @@ export function printSubject(parsed: ParsedBy<typeof CLIENT_OPTIONS>, terminal: 
     print("Periods:", periods, "key", "end", ...amounts, "closed");
     print("Running periods by day:", days, "policy", "day", "used");
     print("Periods by label:", labels, "key", "label", "used");
-    if (subject.plan !== undefined || refusals.length + periods.length > 0) return EXIT.done;
+    if (subject.plan !== undefined || refusals.length + periods.length + budgets.length > 0) return EXIT.done;
     // Every name has the limits of the policies, so a mistyped name looks like an idle subject.
     const similar = (await client.subjects.search([...name].slice(0, 100).join(""))).subjects.map(
       (one) => one.subject,

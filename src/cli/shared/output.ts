@@ -156,8 +156,8 @@ function explainByType(command: string, operation: string, error: RaftallyError)
       command === "expire"
         ? "raftally policy update POLICY --expires DURATION, then raftally policy apply-expiry POLICY"
         : `an event in POST /v1/usage (negative for a refund), ${error.message.includes("with a measure") ? "" : "raftally policy reset, "}or raftally erase`;
-    // The usual advice is for the commands that store a policy, and not for a call that its measure refuses.
-    const isCall = error.code === "POLICY_CONFLICT" && /^(limit|policy reset)$/.test(command);
+    // The usual advice is for the commands that store a policy, and not for a call or a budget that does not suit it.
+    const isCall = error.code === "POLICY_CONFLICT" && /^(limit|policy reset|budget .+)$/.test(command);
     const advice = isPeriod ? forPeriod : isCall ? undefined : usual;
     return {
       what: `The cluster refused to ${operation}; nothing has changed (${error.code}).`,

@@ -27,6 +27,7 @@ const CHECKLIST: readonly string[] = [
   "Holds and slots: those that were open then are held again until they expire. raftally holds KEY lists them. " +
     "For a concurrency limit, KEY is POLICY:SUBJECT:slots, and raftally limit POLICY SUBJECT --event ID --release frees one slot.",
   "Billing: send the subscriptions, grants and usage since then again, in the order of their times, with their original IDs and times.",
+  "Budgets: set or delete those again that were changed since. Usage that you send again counts in them only with its labels.",
   "Erasures: repeat those since then after the resume, because an erasure waits for undelivered invoices.",
 ];
 

@@ -10,6 +10,7 @@ import {
   createClient,
   EXIT,
   explainingErrors,
+  grouping,
   optional,
   printable,
   SHARED,
@@ -35,6 +36,11 @@ const webhookConcurrency = optional("concurrency", {
   placeholder: "N",
   help: "Post up to N closed periods at once. A new webhook has 1. Notices keep their order.",
   read: wholeNumber(1, WEBHOOK_CONCURRENCY_MAX),
+});
+const webhookGrouping = optional("group-by", {
+  placeholder: "WHAT",
+  help: "Divide each closed period into parts by label, as a new webhook does, or by labels.NAME.",
+  read: grouping("label"),
 });
 /** Adding or removing a webhook cannot be retried safely, so these commands wait longer for the response. */
 const DEFAULTS = { timeout: "30s" } as const;
@@ -65,6 +71,7 @@ const add = command({
       read: text,
     }),
     webhookConcurrency,
+    groupBy: webhookGrouping,
     reason: SHARED.reason,
     ...OPTIONS,
   },
@@ -84,6 +91,7 @@ const add = command({
         name,
         from,
         concurrency,
+        groupBy: parsed.values.groupBy,
         reason: parsed.values.reason,
       });
       return printSecret(
@@ -111,16 +119,19 @@ const list = command({
   async run(parsed, terminal) {
     return explainingErrors(parsed, terminal, "list the webhooks", async () => {
       const webhooks = await createClient(parsed.values).webhooks.list();
-      const columns = ["name", "state", "lag", "parked", "concurrency", "last error", "URL"].map((title) => ({
-        title,
-      }));
+      const columns = ["name", "state", "lag", "parked", "concurrency", "parts", "last error", "URL"].map(
+        (title) => ({
+          title,
+        }),
+      );
       const rows = webhooks.map(
-        ({ name, state, lagMs, parked, concurrency = 1, lastError, lastErrorAt, url }) => [
+        ({ name, state, lagMs, parked, concurrency = 1, groupBy = "label", lastError, lastErrorAt, url }) => [
           name,
           state,
           lagMs === 0 ? "none" : formatTimeSpan(lagMs),
           `${parked}`,
           `${concurrency}`,
+          groupBy,
           lastError === undefined ? "" : `${lastError} at ${lastErrorAt}`,
           printable(url),
         ],
@@ -166,10 +177,10 @@ function formatRetry({ name, url, parked }: Webhook): string {
 
 const update = command({
   name: "webhook update",
-  summary: "change the URL or the concurrency of a webhook",
+  summary: "change the URL, the concurrency or the parts of a webhook",
   about: ["The webhook keeps its position and its secret, and sends its parked messages at once."],
   positionals: ["NAME", "[RECEIVER_URL]"],
-  options: { webhookConcurrency, reason: SHARED.reason, ...OPTIONS },
+  options: { webhookConcurrency, groupBy: webhookGrouping, reason: SHARED.reason, ...OPTIONS },
   defaults: DEFAULTS,
   examples: [
     {
@@ -180,11 +191,11 @@ const update = command({
   exits: WRITE_EXITS,
   async run(parsed, terminal) {
     const [name = "", url] = parsed.positionals;
-    const { webhookConcurrency: concurrency } = parsed.values;
+    const { webhookConcurrency: concurrency, groupBy } = parsed.values;
     return explainingErrors(parsed, terminal, `update the webhook ${name}`, async () => {
       const webhook = await createClient(parsed.values).webhooks.update(
         name,
-        { url, concurrency },
+        { url, concurrency, groupBy },
         { reason: parsed.values.reason },
       );
       terminal.out(parsed.values.json ? printExact(webhook) : formatRetry(webhook));

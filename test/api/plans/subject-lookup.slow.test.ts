@@ -268,6 +268,13 @@ it.each([
     "--max 19 --per month",
     [],
   ],
+  [
+    "a budget is logged with the cause 'budget'",
+    "budgeted",
+    "budget",
+    "--max 100 --per month",
+    ["budget set P S total 15"],
+  ],
   ["a window with max 0 is logged with the cause 'disabled'", "off", "disabled", "--max 0 --window 1h", []],
   [
     "an override of max 0, despite credit, is logged with the cause 'disabled'",
