@@ -8,6 +8,7 @@ import { mkdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { printExact, type RaftallyClient, type UsageRow } from "../../src/client/index.ts";
 import { writeDurably } from "./files.ts";
+import { roundToCents } from "./prices.ts";
 
 export interface InvoiceJob {
   readonly client: RaftallyClient;
@@ -27,8 +28,6 @@ export interface InvoiceRun {
 
 const NUMBERS_KEY = "invoice-numbers";
 const BEGINNING = "1970-01-01T00:00:00Z";
-const MICRODOLLARS_PER_TOKEN = 1_500n;
-const MICRODOLLARS_PER_CENT = 10_000n;
 
 /** @throws {Error} after the last invoice, if periods may have expired without one. The checkpoint then stays. */
 export async function writeInvoices(job: InvoiceJob): Promise<InvoiceRun> {
@@ -41,7 +40,8 @@ export async function writeInvoices(job: InvoiceJob): Promise<InvoiceRun> {
   let [closedTo, leftOut] = [closedFrom, 0];
   let cursor: string | undefined;
   do {
-    const page = await client.usage.page({ policy, closedFrom, groupBy: "label", limit, cursor });
+    // A row has up to 1,000 parts, which is enough for models, but may not be for keys.
+    const page = await client.usage.page({ policy, closedFrom, groupBy: "labels.model", limit, cursor });
     for (const row of page.usage) numbers.push(await writeInvoice(job, row));
     expired ??= page.warnings?.find(({ code }) => code === "PERIODS_EXPIRED")?.detail;
     leftOut += page.leftOut;
@@ -56,8 +56,8 @@ export async function writeInvoices(job: InvoiceJob): Promise<InvoiceRun> {
 async function writeInvoice(job: InvoiceJob, row: UsageRow): Promise<bigint> {
   const { id, subject, key, start, end, used, granted: prepaid, overage, parts = [] } = row;
   const { from: number } = await job.client.allocate(NUMBERS_KEY, 1, { event: id });
-  // The subscription and the credits are paid for already. Only the total is rounded.
-  const cents = (overage * MICRODOLLARS_PER_TOKEN + MICRODOLLARS_PER_CENT / 2n) / MICRODOLLARS_PER_CENT;
+  // The subscription and the credits are paid for already. The other amounts stay in microdollars.
+  const cents = roundToCents(overage);
   const models = Object.fromEntries(parts.map(({ label, used }) => [label ?? "other", used]));
   const statement = await readStatement(job, key);
   const invoice = {
@@ -66,7 +66,7 @@ async function writeInvoice(job: InvoiceJob, row: UsageRow): Promise<bigint> {
     key,
     start,
     end,
-    tokens: used,
+    used,
     models,
     prepaid,
     overage,
@@ -85,6 +85,6 @@ async function readStatement({ client, pageSize: limit }: InvoiceJob, key: strin
     page = await client.events(key, { limit, cursor: page.cursor });
     events.push(...page.events);
   }
-  const calls = events.map(({ event, at, by }) => ({ id: event, at, tokens: by }));
+  const calls = events.map(({ event, at, by, labels }) => ({ id: event, at, cost: by, labels }));
   return { unexplained: page.unexplained, calls };
 }

@@ -12,6 +12,7 @@ import { writeInvoices } from "./invoices.ts";
 import { fakeModel } from "./model.ts";
 import { sendNotices } from "./notices.ts";
 import { setUp } from "./plans.ts";
+import { CENT } from "./prices.ts";
 import { handleWebhook } from "./stripe-webhook.ts";
 
 const WEBHOOK_BYTES_MAX = 1_000_000;
@@ -26,7 +27,7 @@ const { values, positionals } = parseArgs({
 const { RAFTALLY_URL: urls = "http://127.0.0.1:4000", RAFTALLY_TOKEN: token } = process.env;
 const { STRIPE_SECRET_KEY, STRIPE_WEBHOOK_SECRET } = process.env;
 const client = new RaftallyClient({ urls: urls.split(","), ...(token && { token }) });
-const policy = "llm-tokens";
+const policy = "llm-spend";
 const [command, first, second, third] = positionals;
 
 function onError(error: unknown): void {
@@ -45,7 +46,7 @@ else if (command === "subscribe" && first && second)
   await client.subjects.update(first, { plan: second, next: null });
 else if (command === "credit" && first && second && third) {
   // The ID of the order makes a repeated command harmless.
-  await client.grants.put(policy, first, second, { amount: BigInt(third), expires: "90d" });
+  await client.grants.put(policy, first, second, { amount: BigInt(third) * CENT, expires: "90d" });
 } else if (command === "serve") await listen(createGateway({ client, model: fakeModel, onError }));
 else if (command === "webhooks" && first && STRIPE_SECRET_KEY && STRIPE_WEBHOOK_SECRET) {
   const { default: Stripe } = await import("stripe");
@@ -77,7 +78,7 @@ else if (command === "webhooks" && first && STRIPE_SECRET_KEY && STRIPE_WEBHOOK_
 } else {
   console.error("usage: main.ts COMMAND [--data DIRECTORY] [--port PORT]");
   console.error(
-    "  setup minute|month, subscribe CUSTOMER PLAN, credit CUSTOMER ORDER TOKENS, serve, notify, invoice",
+    "  setup minute|month, subscribe CUSTOMER PLAN, credit CUSTOMER ORDER CENTS, serve, notify, invoice",
   );
   console.error(
     "  webhooks PRO_PRICE_ID, with STRIPE_SECRET_KEY and STRIPE_WEBHOOK_SECRET in the environment",

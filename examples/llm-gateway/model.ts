@@ -2,8 +2,6 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 
-export const MODELS: readonly string[] = ["small", "large"];
-
 export interface Completion {
   readonly model: string;
   readonly prompt: string;

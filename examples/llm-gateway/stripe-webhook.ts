@@ -9,7 +9,7 @@ export interface WebhookOptions {
   readonly secret: string;
   /** Plan names by price ID. The price of another product has null. */
   readonly plans: Readonly<Record<string, string | null>>;
-  /** The policy that top-ups add credit to. */
+  /** The policy that top-ups add credit to. A top-up has its amount in the metadata `credit`, in this policy's unit. */
   readonly policy: string;
 }
 
@@ -24,12 +24,12 @@ export async function handleWebhook(options: WebhookOptions, body: Buffer, signa
   const customer = String(object.customer);
   if (object.object === "checkout.session") {
     // A session that has expired can have the payment status "no_payment_required" too.
-    const tokens = object.status === "complete" && object.metadata?.["tokens"];
-    if (tokens && object.customer === null) throw new Error(`the session ${object.id} has no customer`);
+    const credit = object.status === "complete" && object.metadata?.["credit"];
+    if (credit && object.customer === null) throw new Error(`the session ${object.id} has no customer`);
     // A 100% coupon has the status "no_payment_required".
-    if (!tokens || object.payment_status === "unpaid") return;
+    if (!credit || object.payment_status === "unpaid") return;
     if ((await readStatus(options, customer)) !== "erased")
-      await client.grants.put(policy, customer, object.id, { amount: BigInt(tokens), asOf: toDate(created) });
+      await client.grants.put(policy, customer, object.id, { amount: BigInt(credit), asOf: toDate(created) });
     return;
   }
   if (object.object !== "subscription" && object.object !== "subscription_schedule") return;

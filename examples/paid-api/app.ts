@@ -3,17 +3,43 @@
 import { Hono } from "hono";
 import { InvalidWebhook, type RaftallyClient, verifyWebhook } from "../../src/client/index.ts";
 
-/** Your model, your mailer and your payment provider. The last two must ignore a repeated `id`. */
+/** Your own services. `sendEmail` and `sendInvoice` must ignore a repeated `id`. */
 export interface Services {
-  complete(prompt: string): Promise<{ text: string; tokens?: number; model: string }>;
+  /** `key` is the ID of the API key. */
+  authenticate(
+    request: Request,
+  ): Promise<{ customer: string; project: string | null; key: string } | undefined>;
+  complete(model: string, prompt: string, maxTokens: number): Promise<{ text: string; tokens?: InOut }>;
   sendEmail(id: string, customer: string, text: string): Promise<void>;
   sendInvoice(id: string, customer: string, cents: bigint): Promise<void>;
+}
+
+interface InOut {
+  readonly input: number;
+  readonly output: number;
 }
 
 interface PaidApi {
   readonly app: Hono;
   subscribe(customer: string, plan: string | null): Promise<unknown>;
-  topUp(customer: string, order: string, amount: number, paidAt: Date): Promise<unknown>;
+  topUp(customer: string, order: string, cents: bigint, paidAt: Date): Promise<unknown>;
+  /** `name` is `total`, `project=ID` or `key=ID`. */
+  setBudget(customer: string, name: string, cents: bigint): Promise<unknown>;
+}
+
+// The cluster counts millionths of a dollar.
+const CENT = 10_000n;
+const DOLLAR = 1_000_000n;
+const OUTPUT_TOKENS_MAX = 4_000;
+/** Cents for a million tokens. */
+const PRICES = new Map<string, InOut>([
+  ["small", { input: 15, output: 60 }],
+  ["large", { input: 300, output: 1_500 }],
+]);
+
+/** Rounds up to a millionth of a dollar, so that small calls are not free. */
+function computeCost(price: InOut, tokens: InOut): number {
+  return Math.ceil((tokens.input * price.input + tokens.output * price.output) / 100);
 }
 
 export async function createApp(
@@ -21,36 +47,58 @@ export async function createApp(
   secret: string,
   services: Services,
 ): Promise<PaidApi> {
-  await client.policies.put("tokens", { max: 10_000, per: "month", lateEvents: "3d", notifyBelow: 5_000 });
-  await client.plans.put("pro", { limits: { tokens: { max: 100_000, maxOverage: 20_000 } } });
-  const subscribe = (customer: string, plan: string | null) =>
-    client.subjects.update(customer, { plan, next: null });
-  const topUp = (customer: string, order: string, amount: number, paidAt: Date) =>
-    client.grants.put("tokens", customer, order, { amount, asOf: paidAt });
+  await client.policies.put("spend", {
+    max: DOLLAR,
+    per: "month",
+    lateEvents: "3d",
+    notifyBelow: 50n * CENT,
+    labels: ["project", "key"],
+  });
+  await client.plans.put("pro", { limits: { spend: { max: 20n * DOLLAR, maxOverage: 80n * DOLLAR } } });
 
   const app = new Hono();
-  app.post("/complete/:customer", async (c) => {
-    const [subject, cost] = [c.req.param("customer"), 4_000];
-    const call = await client.reserve([{ policy: "tokens", subject, cost }], { hold: "5m" });
-    if (!call.allowed) return c.text("Your tokens are used up.", 429);
-    const answer = await services.complete(await c.req.text()).catch(() => undefined);
+  app.post("/complete/:model", async (c) => {
+    const caller = await services.authenticate(c.req.raw);
+    if (caller === undefined) return c.text("The API key is unknown.", 401);
+    const model = c.req.param("model");
+    const price = PRICES.get(model);
+    if (price === undefined) return c.text("The model has no price.", 400);
+    const prompt = await c.req.text();
+    // A token has at least one byte.
+    const cost = computeCost(price, { input: Buffer.byteLength(prompt), output: OUTPUT_TOKENS_MAX });
+    const { customer: subject, project, key } = caller;
+    const labels = { project, key, model };
+    const call = await client.reserve([{ policy: "spend", subject, cost }], { hold: "5m", labels });
+    if (call.budget?.allowed === false)
+      return c.text(`The call exceeds the budget ${call.budget.name}.`, 429);
+    if (!call.allowed) return c.text("The call exceeds your plan and credit.", 429);
+    const answer = await services.complete(model, prompt, OUTPUT_TOKENS_MAX).catch(() => undefined);
     // A failed call is free, and an answer without usage costs the estimate.
-    await call.settle({ tokens: answer ? (answer.tokens ?? cost) : 0 }, { label: answer?.model });
+    if (answer === undefined) await call.cancel();
+    else await call.settle({ spend: answer.tokens ? computeCost(price, answer.tokens) : cost });
     return answer ? c.text(answer.text) : c.text("The model has failed.", 502);
   });
   app.post("/raftally", async (c) => {
     const message = await verifyWebhook(secret, await c.req.text(), c.req.raw.headers);
-    if (message.type === "notice" && message.data.kind === "low")
-      await services.sendEmail(
-        message.id,
-        message.data.subject,
-        `${message.data.remaining} tokens are left.`,
-      );
-    if (message.type === "period.closed" && message.data.policy === "tokens")
-      await services.sendInvoice(message.id, message.data.subject, message.data.overage / 10n);
+    if (message.type === "notice") {
+      const { kind, subject, budget, percent } = message.data;
+      const state = percent === undefined ? "has begun to refuse calls" : `is at ${percent}%`;
+      if (kind === "budget") await services.sendEmail(message.id, subject, `Your budget ${budget} ${state}.`);
+      if (kind === "low") await services.sendEmail(message.id, subject, "Your balance is below $0.50.");
+    }
+    // Payment providers take whole cents, so the month's total is rounded once.
+    if (message.type === "period.closed" && message.data.policy === "spend")
+      await services.sendInvoice(message.id, message.data.subject, (message.data.overage + CENT / 2n) / CENT);
     if (message.type === "gap") console.error(message.data.detail);
     return c.body(null, 204);
   });
   app.onError((error, c) => c.text(error.name, error instanceof InvalidWebhook ? 400 : 500));
-  return { app, subscribe, topUp };
+  return {
+    app,
+    subscribe: (customer, plan) => client.subjects.update(customer, { plan, next: null }),
+    topUp: (customer, order, cents, paidAt) =>
+      client.grants.put("spend", customer, order, { amount: cents * CENT, asOf: paidAt }),
+    setBudget: (customer, name, cents) =>
+      client.budgets.put("spend", customer, name, { max: cents * CENT, notifyAt: [80] }),
+  };
 }

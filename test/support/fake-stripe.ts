@@ -162,7 +162,7 @@ export class FakeStripe {
 
   /** A bank debit completes the session unpaid. */
   topUp(
-    tokens: number,
+    credit: number,
     status: Stripe.Checkout.Session.PaymentStatus = "paid",
     customer: string | null = CUSTOMER,
   ): void {
@@ -172,19 +172,19 @@ export class FakeStripe {
       customer,
       status: "complete",
       payment_status: status,
-      metadata: { tokens: String(tokens) },
+      metadata: { credit: String(credit) },
     });
   }
 
   /** The customer has entered a 100% coupon, and left the page. */
-  abandonTopUp(tokens: number, customer: string | null): void {
+  abandonTopUp(credit: number, customer: string | null): void {
     this.#emit("checkout.session.expired", {
       id: `cs_${++this.#ids}`,
       object: "checkout.session",
       customer,
       status: "expired",
       payment_status: "no_payment_required",
-      metadata: { tokens: String(tokens) },
+      metadata: { credit: String(credit) },
     });
   }
 

@@ -283,8 +283,8 @@ class Journey {
       items,
       billing_cycle_anchor: anchor,
     } = JSON.parse(body.toString()).data.object;
-    if (metadata?.tokens)
-      await this.node.client.grants.put("tokens", CUSTOMER, id, { amount: BigInt(metadata.tokens) });
+    if (metadata?.credit)
+      await this.node.client.grants.put("tokens", CUSTOMER, id, { amount: BigInt(metadata.credit) });
     if (status !== "active") return;
     const plan = PRICES[items.data[0].price.id as keyof typeof PRICES];
     const isNew = anchor * 1_000 === thisSecond();

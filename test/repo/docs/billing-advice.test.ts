@@ -68,7 +68,8 @@ describe("an unlimited plan", () => {
   const COST = 1_000_000_000_000;
 
   it("from the manual allows a huge call, bills no overage and spends no credit, even after a cancellation", async () => {
-    const api = await subscribe(parseBody(findBlock("docs/how-to/paid-api.md", "plans/unlimited")));
+    const plan = findBlock("docs/how-to/paid-api.md", "plans/unlimited").replace("spend", "tokens");
+    const api = await subscribe(parseBody(plan));
     await api.grant("order", 50);
     expect(await api.reserve("call", COST)).toMatchObject({ allowed: true });
     await api.record("call", COST);

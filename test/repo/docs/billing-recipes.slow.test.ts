@@ -39,8 +39,8 @@ function readCheckpoint(scene: Scene): string {
   return readFileSync(join(scene.directory, "checkpoint"), "utf8");
 }
 
-function record(events: readonly object[]): string {
-  const body = JSON.stringify({ events: events.map((event) => ({ policy: "tokens", ...event })) });
+function record(policy: string, events: readonly object[]): string {
+  const body = JSON.stringify({ events: events.map((event) => ({ policy, ...event })) });
   return `curl -fL -o /dev/null --json '${body}' http://127.0.0.1:4000/v1/usage`;
 }
 
@@ -55,9 +55,9 @@ describe("the invoice job", { timeout: 180_000 }, () => {
     }));
     const token = await prepare(
       scene,
-      `raftally policy set tokens --max 100 --per month >&2
-      ${record(events)} >&2
-      raftally policy update tokens --late-events 3d --yes >&2
+      `raftally policy set spend --max 100 --per month >&2
+      ${record("spend", events)} >&2
+      raftally policy update spend --late-events 3d --yes >&2
       ${/^raftally token create invoices.*/m.exec(findBlock("docs/how-to/paid-api.md", "token create"))?.[0]}
       raftally access require >&2`,
     );
@@ -79,8 +79,8 @@ describe("the invoice job", { timeout: 180_000 }, () => {
 
     const first = await run(scene, job);
     expect(first.exitCode).toBe(0);
-    expect(first.out.match(/tokens:c\d+:2026-02/g)?.sort()).toEqual(
-      events.map(({ subject }) => `tokens:${subject}:2026-02`).sort(),
+    expect(first.out.match(/spend:c\d+:2026-02/g)?.sort()).toEqual(
+      events.map(({ subject }) => `spend:${subject}:2026-02`).sort(),
     );
     const second = await run(scene, job);
     expect([second.exitCode, second.out.trim()]).toEqual([0, ""]);
@@ -95,13 +95,13 @@ describe("the invoice job", { timeout: 180_000 }, () => {
     }));
     await prepare(
       scene,
-      `raftally policy set tokens --max 100 --per month
-      ${record(events)}
-      raftally policy update tokens --late-events 3d --yes`,
+      `raftally policy set spend --max 100 --per month
+      ${record("spend", events)}
+      raftally policy update spend --late-events 3d --yes`,
     );
     expect(JSON.parse(await prepare(scene, JOB))).toMatchObject({
       id: expect.any(String),
-      key: "tokens:acme:2026-02",
+      key: "spend:acme:2026-02",
     });
   });
 
@@ -109,10 +109,10 @@ describe("the invoice job", { timeout: 180_000 }, () => {
     const scene = await open(context);
     await prepare(
       scene,
-      `raftally policy set tokens --max 100 --per month
-      ${record([{ subject: "acme", event: "e", at: "2026-02-10T09:00:00Z" }])}
-      raftally policy update tokens --late-events 3d --expires 40d --yes
-      raftally policy apply-expiry tokens --yes`,
+      `raftally policy set spend --max 100 --per month
+      ${record("spend", [{ subject: "acme", event: "e", at: "2026-02-10T09:00:00Z" }])}
+      raftally policy update spend --late-events 3d --expires 40d --yes
+      raftally policy apply-expiry spend --yes`,
     );
     const { exitCode, error } = await run(scene, JOB);
     expect([exitCode, existsSync(join(scene.directory, "checkpoint"))]).toEqual([1, false]);
@@ -122,14 +122,11 @@ describe("the invoice job", { timeout: 180_000 }, () => {
 
   it("accepts the README's policy, and fails if the policy never closes", async (context) => {
     const scene = await open(context);
-    await prepare(scene, "raftally policy set tokens --max 100 --per month");
+    await prepare(scene, "raftally policy set spend --max 100 --per month");
     expect(await run(scene, JOB)).toMatchObject({ exitCode: 22 });
     expect(existsSync(join(scene.directory, "checkpoint"))).toBe(false);
 
-    await prepare(
-      scene,
-      `raftally policy delete tokens --yes\n${findBlock("README.md", "policy set tokens")}`,
-    );
+    await prepare(scene, `raftally policy delete spend --yes\n${findBlock("README.md", "policy set spend")}`);
     expect(await run(scene, JOB)).toMatchObject({ exitCode: 0 });
     expect(Date.parse(readCheckpoint(scene).trim())).toBeGreaterThan(Date.parse(CHECKPOINT.trim()));
   });
@@ -222,9 +219,9 @@ it("after a restore, the import repairs the usage exactly, and fails for a missi
   await prepare(
     scene,
     `raftally policy set tokens --max 450 --per month
-    ${record(events.slice(0, 1))}
+    ${record("tokens", events.slice(0, 1))}
     raftally backup counts.backup
-    ${record(events.slice(1))}`,
+    ${record("tokens", events.slice(1))}`,
   );
   await restore(scene);
   expect(JSON.parse(await readRow(4001))).toMatchObject([{ used: 400, overage: 0 }]);

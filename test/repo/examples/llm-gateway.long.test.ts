@@ -16,8 +16,13 @@ import type { RaftallyClient } from "../../../src/client/index.ts";
 import { LONG_TIMEOUTS } from "../../support/timeouts.ts";
 
 const MAIN = join(import.meta.dirname, "../../../examples/llm-gateway/main.ts");
-const POLICY = "llm-tokens";
+const POLICY = "llm-spend";
 const CUSTOMERS = ["acme", "globex", "initech"];
+/** Microdollars for a token of the large model. */
+const INPUT_PRICE = 3;
+const OUTPUT_PRICE = 15;
+/** The few calls of a minute must cause overage. */
+const INCLUDED = 200;
 const MINUTE_MS = 60_000;
 const LATE_MS = 8_000;
 /** Some conditions need a period to end and to close. */
@@ -30,8 +35,9 @@ type Ending = "finish" | "fail" | "disconnect" | "pause";
 interface Call {
   readonly customer: string;
   readonly ending: Ending;
-  /** The words of the prompt, and the tokens that the model has yielded. */
-  tokens: number;
+  readonly labels: { readonly project: string; readonly key: string; readonly model: "large" };
+  /** Microdollars for the words of the prompt, and for the tokens that the model has yielded. */
+  cost: number;
   id: string;
   at: string;
   /** The start of the period that has recorded the call. */
@@ -46,18 +52,18 @@ interface Invoice {
   readonly customer: string;
   readonly key: string;
   readonly start: string;
-  readonly tokens: number;
-  readonly cents: number;
+  readonly used: number;
+  readonly overage: number;
   readonly models: Readonly<Record<string, number>>;
   readonly unexplained: number;
-  readonly calls: readonly Pick<Call, "id" | "at" | "tokens">[];
+  readonly calls: readonly Pick<Call, "id" | "at" | "cost" | "labels">[];
 }
 
 const periodStart = ({ at }: Call): number => Math.floor(Date.parse(at) / MINUTE_MS) * MINUTE_MS;
 const closingTime = (start: number): number => start + MINUTE_MS + LATE_MS;
 const isLate = (call: Call): boolean => call.billedIn !== periodStart(call);
-const sum = (items: readonly { readonly tokens: number }[]): number =>
-  items.reduce((total, { tokens }) => total + tokens, 0);
+const sum = (items: readonly { readonly cost: number }[]): number =>
+  items.reduce((total, { cost }) => total + cost, 0);
 
 async function post(url: string, body: object): Promise<IncomingMessage> {
   // Unlike `fetch`, this request has no timeout that a paused stream could exceed.
@@ -96,7 +102,7 @@ class Shop {
     const call = this.#byPrompt.get(completion.prompt) ?? expect.unreachable();
     const pause = { pause: call.resume.signal, disconnect: signal, finish: undefined, fail: undefined };
     for await (const token of fakeModel(completion, signal)) {
-      call.tokens++;
+      call.cost += OUTPUT_PRICE;
       yield token;
       const until = pause[call.ending];
       if (until?.aborted === false) await once(until, "abort");
@@ -119,9 +125,11 @@ class Shop {
   async start(customer: string, ending: Ending): Promise<Call> {
     const number = this.#byPrompt.size;
     const prompt = `call ${number} ${ending}`;
-    const call: Call = { customer, ending, tokens: 3, id: "", at: "", resume: new AbortController() };
+    const labels = { project: `p${number % 2}`, key: `k${number % 3}`, model: "large" } as const;
+    const cost = 3 * INPUT_PRICE;
+    const call: Call = { customer, ending, labels, cost, id: "", at: "", resume: new AbortController() };
     this.#byPrompt.set(prompt, call);
-    const response = await post(this.url, { customer, prompt, maxTokens: 4 + (number % 20) });
+    const response = await post(this.url, { customer, ...labels, prompt, maxTokens: 4 + (number % 20) });
     if (response.statusCode === 503) {
       response.destroy();
       return await this.start(customer, ending);
@@ -144,13 +152,14 @@ class Shop {
     await call.ended;
   }
 
-  async redeliver({ customer: subject, tokens: by, id: event, at }: Call): Promise<void> {
+  async redeliver({ customer: subject, cost: by, id: event, at, labels }: Call): Promise<void> {
     const { status } = await this.client.usage.record({
       policy: POLICY,
       subject,
       by,
       event,
       at,
+      labels,
       ifClosed: "current",
     });
     expect(status).toBe("duplicate");
@@ -258,30 +267,26 @@ async function expectRightInvoices(shop: Shop, runs: readonly InvoiceRun[]): Pro
   expect(invoices.map(({ key }) => key).sort()).toEqual(counters.map(({ key }) => key));
 
   const byId = (a: { readonly id: string }, b: { readonly id: string }): number => a.id.localeCompare(b.id);
-  for (const { key, customer, start, tokens, models, cents, unexplained, calls } of invoices) {
+  for (const { key, customer, start, used, models, overage, unexplained, calls } of invoices) {
     const own = shop.calls.filter(
       (call) => call.customer === customer && call.billedIn === Date.parse(start),
     );
     expect(calls.toSorted(byId), key).toEqual(
-      own.sort(byId).map(({ id, at, tokens }) => ({ id, at, tokens })),
+      own.sort(byId).map(({ id, at, cost, labels }) => ({ id, at, cost, labels })),
     );
-    expect(models, key).toEqual({ small: sum(own) });
-    expect([tokens, cents, unexplained], key).toEqual([
-      sum(own),
-      Math.round((Math.max(0, sum(own) - 20) * 15) / 100),
-      0,
-    ]);
+    expect(models, key).toEqual({ large: sum(own) });
+    expect([used, overage, unexplained], key).toEqual([sum(own), Math.max(0, sum(own) - INCLUDED), 0]);
     expect(await shop.client.events(key, { limit: 0 }), key).toMatchObject({
-      recorded: BigInt(tokens),
+      recorded: BigInt(used),
       count: calls.length,
     });
   }
   expect(shop.errors.filter((error) => error.includes("not billed"))).toEqual([]);
-  expect(sum(invoices)).toBe(sum(shop.calls));
+  expect(sum(invoices.map(({ used }) => ({ cost: used })))).toBe(sum(shop.calls));
   expect(new Set(shop.calls.map(periodStart)).size).toBeGreaterThan(1);
 }
 
-it("invoices each billing period once, with the LLM tokens that the model counted, despite kills and webhook redeliveries", {
+it("invoices each billing period once, with the cost of the tokens that the model counted, despite kills and webhook redeliveries", {
   timeout: 1_800_000,
 }, async () => {
   // On a busy machine, the default timeouts would cause further elections.
@@ -291,12 +296,13 @@ it("invoices each billing period once, with the LLM tokens that the model counte
   await setUp(shop.client, "minute");
   for (const customer of CUSTOMERS) {
     await shop.client.subjects.update(customer, { plan: "pro" });
-    // The few calls of a minute must cause overage.
-    await shop.client.policies.override(POLICY, customer, { max: 20 });
+    await shop.client.policies.override(POLICY, customer, { max: INCLUDED });
+    await shop.client.budgets.put(POLICY, customer, "key=tight", { max: 1_000 });
   }
   await shop.listen();
   const statusOf = async (maxTokens: number): Promise<number | undefined> =>
-    (await post(shop.url, { customer: "acme", prompt: "too much", maxTokens })).resume().statusCode;
+    (await post(shop.url, { customer: "acme", key: "tight", prompt: "too much", maxTokens })).resume()
+      .statusCode;
   expect([await statusOf(4_000), await statusOf(-1)]).toEqual([429, 400]);
 
   await withLeaderKill(cluster, () => shop.traffic());
@@ -330,7 +336,7 @@ it("invoices each billing period once, with the LLM tokens that the model counte
   expect(cluster.crashes).toEqual([]);
 });
 
-it("on SIGTERM, the gateway finishes a running stream and records its actual token usage before it exits", {
+it("on SIGTERM, the gateway finishes a running stream and records its actual cost before it exits", {
   timeout: 300_000,
 }, async () => {
   const cluster = await ProcessCluster.start({ flags: LONG_TIMEOUTS });
@@ -340,10 +346,16 @@ it("on SIGTERM, the gateway finishes a running stream and records its actual tok
     expect(await shop.program(...command.split(" ")).ended).toMatchObject({ exitCode: 0 });
   const gateway = shop.program("serve", "--port", "0");
   const [, url = ""] = await gateway.until(/(http:\S+)\n/);
-  const response = await post(url, { customer: "acme", prompt: "hello", maxTokens: 24 });
+  const response = await post(url, {
+    customer: "acme",
+    key: "k1",
+    model: "large",
+    prompt: "hello",
+    maxTokens: 24,
+  });
   gateway.child.kill("SIGTERM");
   await once(response.resume(), "end");
   expect((await gateway.ended).exitCode).toBe(0);
   const { sum: value, held } = await shop.client.sum({ prefix: `${POLICY}:` });
-  expect([value, held]).toEqual([14n, undefined]);
+  expect([value, held]).toEqual([BigInt(INPUT_PRICE + 13 * OUTPUT_PRICE), undefined]);
 });

@@ -1,4 +1,4 @@
-/** The plans, credits, notices and invoices of the LLM gateway, with a clock that the test sets. */
+/** The prices, plans, budgets, credits, notices and invoices of the LLM gateway, with a clock that the test sets. */
 
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -16,7 +16,8 @@ import { memoryCluster, syncClock } from "../../client/memory-cluster.ts";
 
 async function* model({ prompt, maxTokens }: Completion, signal: AbortSignal): AsyncGenerator<string> {
   if (prompt === "wait") await once(signal, "abort");
-  else yield* Array<string>(maxTokens).fill("word");
+  else yield* Array<string>(prompt === "fail" ? 2 : maxTokens).fill("word");
+  if (prompt === "fail") throw new Error("the model is overloaded");
 }
 
 async function start(onError = (error: unknown): void => expect.soft(error).toBeUndefined()) {
@@ -31,7 +32,7 @@ async function start(onError = (error: unknown): void => expect.soft(error).toBe
   const post = (fields: object): Promise<Response> =>
     fetch(`http://127.0.0.1:${(gateway.address() as AddressInfo).port}`, {
       method: "POST",
-      body: JSON.stringify({ customer: "acme", prompt: "", maxTokens: 1, ...fields }),
+      body: JSON.stringify({ customer: "acme", key: "k1", prompt: "", maxTokens: 1, ...fields }),
     });
   const idle = () =>
     vi.waitUntil(async () => (await client.policies.subject("llm-streams", "acme")).used === 0n, 20_000);
@@ -41,15 +42,36 @@ async function start(onError = (error: unknown): void => expect.soft(error).toBe
     await idle();
     return response.status;
   };
+  /** Returns the last line of the response. */
+  const ask = async (fields: object): Promise<unknown> => {
+    const text = await (await post(fields)).text();
+    await idle();
+    return JSON.parse(text.trim().split("\n").at(-1) ?? "");
+  };
+  const readBudgets = async () =>
+    Object.fromEntries(
+      (await client.budgets.list("llm-spend", "acme")).map(({ name, used }) => [name, used]),
+    );
   const directory = mkdtempSync(join(tmpdir(), "llm-gateway-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const invoiceMarch = async (): Promise<unknown> => {
     service.time = Date.parse("2030-04-03T00:00:00Z");
     await client.increment("tick");
-    await writeInvoices({ client, policy: "llm-tokens", directory, pageSize: 10 });
+    await writeInvoices({ client, policy: "llm-spend", directory, pageSize: 10 });
     return JSON.parse(readFileSync(join(directory, "1.json"), "utf8"));
   };
-  return { client, service, directory, post, idle, complete, invoiceMarch };
+  const sent: string[] = [];
+  /** Runs the job until it has sent `total` messages in all its runs, and returns them. */
+  const notify = async (total: number): Promise<string[]> => {
+    const stop = new AbortController();
+    const send = (customer: string, text: string): void => {
+      const facts = text.match(/\d+%|credits|\w+=\w+|refuse/g)?.join(" ");
+      if (sent.push(`${customer} ${facts}`) === total) stop.abort();
+    };
+    await sendNotices({ client, directory, signal: stop.signal, send });
+    return sent.toSorted();
+  };
+  return { client, service, directory, post, idle, complete, ask, readBudgets, notify, invoiceMarch };
 }
 
 it("refuses a free customer's third concurrent stream with 429, allows it after an upgrade, and frees the streams on disconnect", async () => {
@@ -64,7 +86,8 @@ it("refuses a free customer's third concurrent stream with 429, allows it after 
 });
 
 it("appends exactly two log entries for each completion request", async () => {
-  const { service, complete } = await start();
+  const { client, service, complete } = await start();
+  for (const name of ["total", "key=k1"]) await client.budgets.put("llm-spend", "acme", name, { max: 100 });
   await complete("small", 1);
   const { index } = service;
   await complete("small", 1);
@@ -72,36 +95,92 @@ it("appends exactly two log entries for each completion request", async () => {
 });
 
 it("a customer who uses up the quota and then prepaid credits gets each warning (80%, 100%, credits) once, and an invoice by model", async () => {
-  const { client, directory, complete, invoiceMarch } = await start();
+  const { client, complete, notify, invoiceMarch } = await start();
   // The job must skip the notices of the kinds `low` and `refused`.
-  await client.policies.update("llm-tokens", { notifyBelow: 5 });
-  const sent: string[] = [];
-  const notify = (total: number): Promise<void> => {
-    const stop = new AbortController();
-    const send = (customer: string, text: string): void => {
-      if (sent.push(`${customer} ${/\d+%|credits/.exec(text)}`) === total) stop.abort();
-    };
-    return sendNotices({ client, directory, signal: stop.signal, send });
-  };
-  expect([await complete("small", 17), await complete("large", 13)]).toEqual([200, 429]);
+  await client.policies.update("llm-spend", { notifyBelow: 5 });
+  await client.policies.override("llm-spend", "acme", { max: 200 });
+  expect([await complete("small", 275), await complete("large", 9)]).toEqual([200, 429]);
   await notify(1);
-  await client.grants.put("llm-tokens", "acme", "order-7", { amount: 10 });
-  expect([await complete("large", 13), await complete("small", 1)]).toEqual([200, 429]);
-  await notify(3);
-  expect(sent.sort()).toEqual(["acme 100%", "acme 80%", "acme credits"]);
+  await client.grants.put("llm-spend", "acme", "order-7", { amount: 100 });
+  expect([await complete("large", 9), await complete("small", 1)]).toEqual([200, 429]);
+  expect(await notify(3)).toEqual(["acme 100%", "acme 80%", "acme credits"]);
 
   expect(await invoiceMarch()).toMatchObject({
-    tokens: 30,
-    models: { small: 17, large: 13 },
-    prepaid: 10,
+    used: 300,
+    models: { small: 165, large: 135 },
+    prepaid: 100,
     cents: 0,
   });
+});
+
+it.for([
+  { model: "large", prompt: "a b c", maxTokens: 2, microdollars: 39 },
+  { model: "small", prompt: "a b c d", maxTokens: 4, microdollars: 3 },
+  { model: "small", prompt: "a b c", maxTokens: 1, microdollars: 2 },
+])(
+  "bills $microdollars microdollars, rounded up once, for $prompt and $maxTokens output tokens of the $model model",
+  async ({ microdollars, ...fields }) => {
+    const { ask, invoiceMarch } = await start();
+    expect(await ask(fields)).toMatchObject({ microdollars });
+    expect(await invoiceMarch()).toMatchObject({ used: microdollars, calls: [{ cost: microdollars }] });
+  },
+);
+
+it.for([{ model: "huge" }, { model: "constructor" }, { key: undefined }, { project: "" }])(
+  "responds to %o with 400, and reserves nothing",
+  async (fields) => {
+    const { service, post } = await start();
+    const { index } = service;
+    expect([(await post(fields)).status, service.index]).toEqual([400, index]);
+  },
+);
+
+it("refuses a call that exceeds the budget of its key, its project or its customer, and names that budget", async () => {
+  const { client, ask, readBudgets } = await start();
+  for (const [name, max] of Object.entries({ "key=k1": 30, "project=web": 60, total: 90 }))
+    await client.budgets.put("llm-spend", "acme", name, { max });
+  const callers = [
+    { budget: "key=k1", project: "web", key: "k1" },
+    { budget: "project=web", project: "web", key: "k2" },
+    { budget: "total", key: "k3" },
+  ];
+  for (const { budget, ...labels } of callers) {
+    const call = { ...labels, model: "large", maxTokens: 2 };
+    expect(await ask(call)).toMatchObject({ microdollars: 30 });
+    expect(await ask(call)).toEqual({ error: expect.stringContaining(budget) });
+  }
+  expect(await readBudgets()).toEqual({ "key=k1": 30n, "project=web": 60n, total: 90n });
+});
+
+it("warns a customer when a budget reaches its threshold, and when it begins to refuse calls", async () => {
+  const { client, complete, notify } = await start();
+  await client.budgets.put("llm-spend", "acme", "key=k1", { max: 100, notifyAt: [75] });
+  expect([await complete("large", 5), await complete("large", 2)]).toEqual([200, 429]);
+  expect(await notify(2)).toEqual(["acme 75% key=k1", "acme key=k1 refuse"]);
+});
+
+it("a stream whose model fails costs its input and the output so far, and frees the rest of its budget", async () => {
+  const { client, ask, readBudgets } = await start(() => {});
+  await client.budgets.put("llm-spend", "acme", "key=k1", { max: 1_503 });
+  expect(await ask({ model: "large", prompt: "fail", maxTokens: 100 })).toMatchObject({ microdollars: 33 });
+  expect(await ask({ model: "large", maxTokens: 98 })).toMatchObject({ microdollars: 1_470 });
+  expect(await readBudgets()).toEqual({ "key=k1": 1_503n });
+});
+
+it("a stream that is disconnected after its hold has expired still counts in its budget", async () => {
+  const { client, service, post, readBudgets } = await start();
+  await client.budgets.put("llm-spend", "acme", "project=web", { max: 100 });
+  const response = await post({ project: "web", model: "large", prompt: "wait" });
+  service.time += 120_000;
+  await client.increment("tick");
+  await response.body?.cancel();
+  await expect.poll(readBudgets, { timeout: 20_000 }).toEqual({ "project=web": 3n });
 });
 
 it("reports a settlement that is not billed, and does not retry it", async () => {
   const errors: unknown[] = [];
   const { client, service, post } = await start((error) => errors.push(error));
-  await client.policies.update("llm-tokens", { expires: "40d" });
+  await client.policies.update("llm-spend", { expires: "40d" });
   const response = await post({ prompt: "wait" });
   service.time = Date.parse("2030-08-01T00:00:00Z");
   await client.increment("tick");
@@ -112,22 +191,35 @@ it("reports a settlement that is not billed, and does not retry it", async () =>
 
 it("the invoice job fails after its last invoice if a month has expired, and continues from the checkpoint that it names", async () => {
   const { client, service, directory, complete } = await start();
-  await client.policies.update("llm-tokens", { expires: "40d" });
+  await client.policies.update("llm-spend", { expires: "40d" });
   for (const time of ["2030-04-10", "2030-05-20"]) {
     await complete("small", 1);
     service.time = Date.parse(time);
     await client.increment("tick");
   }
-  const job = { client, policy: "llm-tokens", directory, pageSize: 10 };
+  const job = { client, policy: "llm-spend", directory, pageSize: 10 };
   const failure = await writeInvoices(job).catch(String);
   expect(readdirSync(directory)).toEqual(["1.json"]);
   writeFileSync(join(directory, "checkpoint"), /2030-\S+Z/.exec(String(failure))?.[0] ?? "");
   expect(await writeInvoices(job)).toMatchObject({ numbers: [] });
 });
 
-it("bills a Pro customer for usage above the quota, and responds with 429 to a request that would exceed the plan's overage cap", async () => {
+it.for([
+  { overage: 14_999, cents: 1 },
+  { overage: 15_000, cents: 2 },
+])("bills $cents cents for a Pro customer's overage of $overage microdollars", async ({ overage, cents }) => {
   const { client, complete, invoiceMarch } = await start();
   await client.subjects.update("acme", { plan: "pro" });
-  expect([await complete("small", 1_200), await complete("small", 2_801)]).toEqual([200, 429]);
-  expect(await invoiceMarch()).toMatchObject({ tokens: 1_200, overage: 200, cents: 30 });
+  const by = 10_000_000 + overage - 15_000;
+  await client.usage.record({ policy: "llm-spend", subject: "acme", event: "earlier", by });
+  // Each of these calls alone would round to 0 cents.
+  for (let call = 0; call < 4; call++) await complete("large", 250);
+  expect(await invoiceMarch()).toMatchObject({ used: 10_000_000 + overage, overage, cents });
+});
+
+it("responds with 429 to a call that could exceed the overage cap of Pro", async () => {
+  const { client, complete } = await start();
+  await client.subjects.update("acme", { plan: "pro" });
+  await client.usage.record({ policy: "llm-spend", subject: "acme", event: "earlier", by: 40_000_000 - 30 });
+  expect([await complete("large", 3), await complete("large", 2)]).toEqual([429, 200]);
 });

@@ -7,7 +7,7 @@ import { RaftallyClient } from "../../../src/client/index.ts";
 import { startTestNode } from "../../../src/testing/index.ts";
 import { until } from "../../support/until.ts";
 
-it("the paid API example refuses a customer over quota with 429, and sends a warning email and an invoice", {
+it("the paid API example prices each call, refuses calls over a budget or the quota with 429, and sends warning emails and an invoice", {
   timeout: 120_000,
 }, async () => {
   const node = await startTestNode({ now: "2030-01-10T00:00:00Z" });
@@ -18,37 +18,51 @@ it("the paid API example refuses a customer over quota with 429, and sends a war
   await once(server, "listening");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const sent = new Map<string, unknown>();
-  const { app, subscribe, topUp } = await createApp(
+  const { app, subscribe, topUp, setBudget } = await createApp(
     client,
     (await client.webhooks.add(`${url}/raftally`, { concurrency: 8 })).secret,
     {
-      complete: async (prompt) => ({
+      authenticate: async ({ headers }) => {
+        const key = headers.get("x-key");
+        return key ? { customer: "acme", project: "web", key } : undefined;
+      },
+      // The prompt is the number of output tokens.
+      complete: async (_model, prompt) => ({
         text: "ok",
-        ...(prompt !== "no usage" && { tokens: Number(BigInt(prompt)) }),
-        model: "large",
+        ...(prompt !== "no usage" && { tokens: { input: 1, output: Number(BigInt(prompt)) } }),
       }),
       sendEmail: async (id, customer, text) => void sent.set(id, [customer, text]),
       sendInvoice: async (id, customer, cents) => void sent.set(id, [customer, cents]),
     },
   );
-  const ask = async (prompt: string) =>
-    (await fetch(`${url}/complete/acme`, { method: "POST", body: prompt })).status;
+  const ask = async (prompt: string, model = "large", key = "k1") =>
+    (await fetch(`${url}/complete/${model}`, { method: "POST", body: prompt, headers: { "x-key": key } }))
+      .status;
+  const readUsed = async () => (await client.policies.subject("spend", "acme")).used;
 
   await client.subjects.update("acme", { plan: "pro", next: { plan: null, from: "2030-01-20T00:00:00Z" } });
   await subscribe("acme", "pro");
   expect((await client.subjects.get("acme")).next).toBeUndefined();
-  await topUp("acme", "order-7", 10_000, await node.now());
-  expect([await ask("fail"), await ask("107000"), await ask("22000"), await ask("1")]).toEqual([
-    502, 200, 200, 429,
-  ]);
+  await topUp("acme", "order-7", 500n, await node.now());
+  expect([await ask("1", "large", ""), await ask("1", "huge"), await ask("fail")]).toEqual([401, 400, 502]);
+  expect(await readUsed()).toBe(0n);
+  expect([await ask("2", "small"), await readUsed()]).toEqual([200, 2n]);
+
+  // A reservation of the large model needs just over 6 cents.
+  await setBudget("acme", "key=k2", 7n);
+  expect([await ask("4000", "large", "k2"), await ask("1", "large", "k2")]).toEqual([200, 429]);
+  expect([await ask("1640000"), await ask("5355000"), await ask("1")]).toEqual([200, 200, 429]);
+  expect(await readUsed()).toBe(104_985_011n);
   expect((await fetch(`${url}/raftally`, { method: "POST", body: "{}" })).status).toBe(400);
   await node.advance("26d");
-  await until(() => sent.size === 2, "an email and an invoice");
+  await until(() => sent.size === 4, "three emails and an invoice");
   expect([...sent.values()]).toEqual([
-    ["acme", "3000 tokens are left."],
-    ["acme", 1_900n],
+    ["acme", expect.stringMatching(/key=k2.*80%/)],
+    ["acme", expect.stringMatching(/key=k2.*refuse/)],
+    ["acme", expect.stringContaining("$0.50")],
+    ["acme", 7_999n],
   ]);
 
-  expect([await ask("no usage"), await ask("fail"), await ask("0")]).toEqual([200, 502, 200]);
-  expect(await client.policies.subject("tokens", "acme")).toMatchObject({ used: 4_000n });
+  expect([await ask("no usage"), await ask("fail")]).toEqual([200, 502]);
+  expect(await readUsed()).toBe(60_024n);
 });

@@ -64,7 +64,8 @@ type PaidApi = Awaited<ReturnType<typeof createApp>>;
 
 function fromPaidApi(call: (api: PaidApi) => Promise<unknown>): Handler {
   const services = {
-    complete: async () => ({ text: "ok", tokens: 70, model: "large" }),
+    authenticate: async () => ({ customer: SUBJECT, project: "web", key: "k1" }),
+    complete: async () => ({ text: "ok", tokens: { input: 2, output: 70 } }),
     sendEmail: async () => {},
     sendInvoice: async () => {},
   };
@@ -87,7 +88,7 @@ function fromStripe(act: (stripe: FakeStripe, deliver: () => Promise<void>) => u
         stripe: stripe.api,
         secret: WEBHOOK_SECRET,
         plans: { price_pro: "pro" },
-        policy: "llm-tokens",
+        policy: "llm-spend",
       };
       const handle = (client: RaftallyClient, webhook: Webhook) =>
         handleWebhook({ ...options, client }, webhook.body, stripe.sign(webhook));
@@ -153,11 +154,11 @@ export const HANDLERS: Readonly<Record<string, Handler>> = {
   rename: fromGuide("how-to/recipes.md", "rename", 'await rename("stock:mugs", "stock:cups")'),
   readAndReset: fromGuide("how-to/recipes.md", "readAndReset", 'await readAndReset("stock:*", "report")'),
   "createApp: subscribe": fromPaidApi((api) => api.subscribe(SUBJECT, "pro")),
-  "createApp: topUp": fromPaidApi((api) => api.topUp(SUBJECT, "order-1", 50, new Date(PAID_AT))),
+  "createApp: topUp": fromPaidApi((api) => api.topUp(SUBJECT, "order-1", 50n, new Date(PAID_AT))),
   "createApp: a completion": {
     isRequest: true,
     ...fromPaidApi(async ({ app }) => {
-      const response = await app.request(`/complete/${SUBJECT}`, { method: "POST", body: "Hello" });
+      const response = await app.request("/complete/large", { method: "POST", body: "Hello" });
       if (!response.ok) throw new Error(await response.text());
     }),
   },

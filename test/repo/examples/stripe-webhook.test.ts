@@ -7,8 +7,9 @@ import { handleWebhook } from "../../../examples/llm-gateway/stripe-webhook.ts";
 import { memoryCluster, syncClock } from "../../client/memory-cluster.ts";
 import { CUSTOMER, FakeStripe, toSeconds, WEBHOOK_SECRET, type Webhook } from "../../support/fake-stripe.ts";
 
-const POLICY = "llm-tokens";
+const POLICY = "llm-spend";
 const PLANS = { price_pro: "pro", price_free: "free", price_support: null };
+const RULES = { free: { max: 20 }, trial: { max: 500 }, pro: { max: 1_000, maxOverage: 3_000 } };
 
 /** The time starts at 2030-03-10T12:15:00Z. */
 async function start() {
@@ -16,6 +17,9 @@ async function start() {
   syncClock(cluster);
   const { client, service } = cluster;
   await setUp(client, "month");
+  // The handler works in any unit, and small amounts are easier to follow.
+  for (const [plan, rule] of Object.entries(RULES))
+    await client.plans.put(plan, { limits: { [POLICY]: rule } });
   const outbox: Webhook[] = [];
   const stripe = new FakeStripe((webhook) => outbox.push(webhook));
   const options = { client, stripe: stripe.api, secret: WEBHOOK_SECRET, plans: PLANS, policy: POLICY };
