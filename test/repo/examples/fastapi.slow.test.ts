@@ -65,7 +65,7 @@ it("the manual's streamed response settles its reservation, whether the visitor 
 
 it("the manual's middleware examples for FastAPI, Django and Flask run and pass their pytest checks", async () => {
   const blocks = blocksOf("docs/how-to/python-middleware.md").filter(({ language }) => language === "python");
-  expect(blocks).toHaveLength(4);
+  expect(blocks).toHaveLength(5);
   for (const [index, { text }] of blocks.entries()) {
     // A busy machine must not pass for an outage.
     const patient = text.replaceAll("policy=", "timeout=30, policy=");
@@ -73,5 +73,5 @@ it("the manual's middleware examples for FastAPI, Django and Flask run and pass 
   }
   const test = readFileSync(join(import.meta.dirname, "python-middleware.py"));
   writeFileSync(join(python.directory, "test_manual.py"), test);
-  expect(await python.run(python.directory, [...PYTEST, "test_manual.py"])).toMatch(/^4 passed/m);
+  expect(await python.run(python.directory, [...PYTEST, "test_manual.py"])).toMatch(/^5 passed/m);
 });

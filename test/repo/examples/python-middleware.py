@@ -8,6 +8,7 @@ import sys
 import tempfile
 from pathlib import Path
 
+import flask
 import httpx
 import pytest
 
@@ -117,3 +118,23 @@ def test_example(raftally_session_node, command):
         finally:
             server.terminate()
             server.wait()
+
+
+def test_budgets(raftally_session_node, monkeypatch):
+    node = raftally_session_node
+    node.client.put_policy("site", max=100, window="1h", subjects="ip")
+    node.client.put_policy("calls", max=100, per="month", labels=["key"])
+    node.client.put_budget("calls", "acme", "key=k1", max=1)
+    node.advance("2h")
+    monkeypatch.setenv("RAFTALLY_URL", node.url)
+    example = {"__name__": "budgets"}
+    exec("\n".join(Path(f"manual_{index}.py").read_text() for index in (3, 4)), example)
+
+    @example["app"].before_request
+    def authenticate():
+        flask.g.customer = "acme"
+        flask.g.key_id = flask.request.args.get("key")
+
+    http = example["app"].test_client()
+    statuses = [http.get(f"/search?{query}").status_code for query in ("key=k1", "key=k1", "key=k2", "")]
+    assert statuses == [200, 429, 200, 200]
