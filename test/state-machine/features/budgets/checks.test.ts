@@ -236,6 +236,17 @@ describe("a hold", () => {
     expect(node.apply(batch(resize("a"), resize("b")))).toMatchObject({ code: "LIMIT_REACHED", position: 1 });
     expect(node.sum("key=k1")).toEqual([0n, 10n]);
   });
+
+  it("keeps an earlier change of the same log entry if a batch is refused", () => {
+    const node = new BudgetNode({ "key=k1": 20n });
+    for (const id of ["a", "b"]) node.reserve(id, 5n);
+    const resize = (id: string, by: bigint) => ({ kind: "resizeHold", key: JANUARY, id, by }) as const;
+    const operations = [resize("a", 6n), batch(resize("a", 11n), resize("b", 11n))];
+    expect(node.apply({ kind: "list", operations })).toMatchObject({
+      parts: [{ kind: "done" }, { code: "LIMIT_REACHED", position: 1 }],
+    });
+    expect(node.sum("key=k1")).toEqual([0n, 11n]);
+  });
 });
 
 describe("a budget", () => {
