@@ -19,16 +19,15 @@ const PROFILE = {
 it("no check exceeds a budget, and labels match the reference model through crashes, in logs of cluster versions 12 and 13", {
   timeout: 300_000,
 }, () => {
-  const seen = new Set<string>();
-  for (const seed of range(251, sized(252, 262))) {
+  const missing = new Set<string>([...BUDGET_CASES, ...BUDGET_EVENTS, "snapshots installed"]);
+  for (const seed of range(251, 262)) {
+    // A seed takes about 15 s, and two usually reach every case.
+    if (missing.size === 0 && sized(true, false)) break;
     const drawn = new World(seed, { length: "short" }).profile;
     const world = new World(seed, { length: "short", profile: { ...calm(drawn), ...PROFILE } });
-    if (world.run().coverage.installs > 0) seen.add("snapshots installed");
+    if (world.run().coverage.installs > 0) missing.delete("snapshots installed");
     const formats = [11, 12].filter((format) => world.modelCases.has(`entries of payload format ${format}`));
-    if (formats.length === 2) for (const name of world.modelCases) seen.add(name);
+    if (formats.length === 2) for (const name of world.modelCases) missing.delete(name);
   }
-  expect(
-    [...BUDGET_CASES, ...BUDGET_EVENTS, "snapshots installed"].filter((name) => !seen.has(name)),
-    "never happened",
-  ).toEqual([]);
+  expect([...missing], "never happened").toEqual([]);
 });

@@ -241,8 +241,8 @@ describe("a hold", () => {
     const node = new BudgetNode({ "key=k1": 20n });
     for (const id of ["a", "b"]) node.reserve(id, 5n);
     const resize = (id: string, by: bigint) => ({ kind: "resizeHold", key: JANUARY, id, by }) as const;
-    const operations = [resize("a", 6n), batch(resize("a", 11n), resize("b", 11n))];
-    expect(node.apply({ kind: "list", operations })).toMatchObject({
+    const refused = { kind: "batch", changes: [resize("a", 11n), resize("b", 11n)] } as const;
+    expect(node.apply({ kind: "list", operations: [resize("a", 6n), refused] })).toMatchObject({
       parts: [{ kind: "done" }, { code: "LIMIT_REACHED", position: 1 }],
     });
     expect(node.sum("key=k1")).toEqual([0n, 11n]);
