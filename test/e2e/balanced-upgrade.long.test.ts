@@ -27,6 +27,12 @@ import {
   startMixed,
   untilVersion,
 } from "./mixed-cluster.ts";
+import {
+  expectBudgetsToSurvive,
+  expectCommandsWithoutBudgets,
+  spendOldPeriod,
+  startOldPeriod,
+} from "./upgrade-budgets.ts";
 import { createPolicies, RULES, tryRules } from "./upgrade-rules.ts";
 
 const ALLOWANCE = 40;
@@ -117,6 +123,7 @@ it("the totals, invoices and backups of an application of 3.0.0 are exact throug
   receiver.secret = (await admin.webhooks.add(receiver.url)).secret;
   await admin.policies.put("tokens", { max: ALLOWANCE, maxOverage: 1e9, per: "minute", lateEvents: "5s" });
   await createPolicies(cluster.node("n1").url);
+  await startOldPeriod(admin);
   const { token } = await admin.createToken("app", { count: ["tokens:"] });
   await admin.setAccess({});
 
@@ -152,6 +159,8 @@ it("the totals, invoices and backups of an application of 3.0.0 are exact throug
       RULES.map(({ name, mixed }) => [name, mixed]),
     );
   }
+  for (const id of ["n1", "n3"])
+    await expectCommandsWithoutBudgets(cluster.node(id).url, join(makeFolder(), "policies.json"));
   await expect.poll(invoices, CLOSING).not.toEqual([]);
   await upgrade("n3");
   await untilVersion(cluster, NEWEST_VERSION);
@@ -159,6 +168,7 @@ it("the totals, invoices and backups of an application of 3.0.0 are exact throug
   expect(await tryRules(cluster.node("n3").url, "new")).toEqual(
     RULES.map(({ name, after }) => [name, after]),
   );
+  await spendOldPeriod(admin);
 
   const { ledger, calls } = await billing.stop();
   const delivered = () => new Map(invoices().map(({ data }) => [data["key"], data]));
@@ -178,5 +188,6 @@ it("the totals, invoices and backups of an application of 3.0.0 are exact throug
   expect(listFiles(folder, ".backup")).toEqual(oldBackups);
   expect(await listBackupFindings(cluster)).toEqual([]);
   expect(await stopSchedule(schedule)).toBe(0);
+  await expectBudgetsToSurvive(cluster);
   expect(cluster.crashes).toEqual([]);
 });

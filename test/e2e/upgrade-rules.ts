@@ -256,6 +256,34 @@ export const RULES: readonly Rule[] = [
     ],
     summarizeNotices,
   ),
+  rule("a policy with labels", "UPGRADE_PENDING", "ok", (s) => [putOwnPolicy(s, { labels: ["project"] })]),
+  rule("a usage event with labels", "UPGRADE_PENDING", "ok", (s) => [
+    usage(s, { labels: { project: "web" } }),
+  ]),
+  rule("a check with labels", "UPGRADE_PENDING", "ok", (s) => [
+    ["POST /v1/limit", { policy: "quota", subject: s, labels: { project: "web" } }],
+  ]),
+  rule("a check with an empty set of labels", "ok", "ok", (s) => [
+    ["POST /v1/limit", { policy: "quota", subject: s, labels: {} }],
+  ]),
+  rule(
+    "a spent budget",
+    "UPGRADE_PENDING",
+    "refused at 1",
+    (s) => [
+      putOwnPolicy(s, {}),
+      [`PUT /v1/policies/${s}/subjects/${s}/budgets/total`, { max: 1 }],
+      checkOwnPolicy(s, {}),
+      checkOwnPolicy(s, {}),
+    ],
+    summarizeCheck,
+  ),
+  rule("a deleted budget", "UPGRADE_PENDING", "ok", (s) => [
+    [`DELETE /v1/policies/quota/subjects/${s}/budgets/total`],
+  ]),
+  rule("a webhook by a label's name", "UPGRADE_PENDING", "ok", () => [
+    ["PATCH /v1/webhooks/default", { groupBy: "labels.project" }],
+  ]),
 ];
 
 export async function createPolicies(url: string): Promise<void> {
