@@ -123,8 +123,8 @@ def test_example(raftally_session_node, command):
 def test_budgets(raftally_session_node, monkeypatch):
     node = raftally_session_node
     node.client.put_policy("site", max=100, window="1h", subjects="ip")
-    node.client.put_policy("calls", max=100, per="month", labels=["key"])
-    node.client.put_budget("calls", "acme", "key=k1", max=1)
+    node.client.put_policy("api-calls", max=100, per="month", labels=["key"])
+    node.client.put_budget("api-calls", "acme", "key=k1", max=1)
     node.advance("2h")
     monkeypatch.setenv("RAFTALLY_URL", node.url)
     example = {"__name__": "budgets"}
