@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { PAGE_MAX } from "../../src/base/index.ts";
+import { OPERATOR } from "../api/kits/kit.ts";
 import { type MemoryCluster, memoryCluster, syncClock } from "../client/memory-cluster.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 import { type Ran, raftally } from "./terminal.ts";
@@ -308,4 +309,12 @@ it("raftally erase counts a subject's budgets in its preview, and removes them",
   expect(await out("erase acme --dry-run")).toContain("1 budget in spend");
   expect(await run("erase acme --yes")).toMatchObject({ exitCode: 0 });
   expect(await listNames()).toEqual([]);
+});
+
+it("a webhook's --group-by is stored, and is listed only while it names a label", async () => {
+  const operate = async (line: string) => cells(await out(`${line} --token ${OPERATOR}`));
+  await operate("webhook add http://127.0.0.1:9/a --group-by labels.project");
+  expect((await operate("webhook list")).map((row) => row[5])).toEqual(["parts", "labels.project"]);
+  await operate("webhook update default --group-by label");
+  expect((await operate("webhook list")).flat()).not.toContain("parts");
 });

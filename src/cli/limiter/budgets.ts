@@ -89,9 +89,9 @@ const set = command({
   examples: [
     {
       description: "cap a project, and warn at 80%",
-      line: "raftally budget set spend acme project=web 600 --notify-at 80",
+      line: "raftally budget set spend globex project=web 600 --notify-at 80",
     },
-    { description: "cap all usage of acme", line: "raftally budget set spend acme total 2000" },
+    { description: "cap all usage of globex", line: "raftally budget set spend globex total 2000" },
   ],
   exits: WRITE_EXITS,
   run(parsed, terminal) {
@@ -113,7 +113,7 @@ const list = command({
   about: ["Lists the budgets by name, with their usage in the running period."],
   positionals: ["POLICY", "SUBJECT"],
   options: { limit: { ...SHARED.limit, help: "Print at most N budgets." }, ...CLIENT_OPTIONS },
-  examples: [{ description: "list the budgets of acme", line: "raftally budget list spend acme" }],
+  examples: [{ description: "list the budgets of globex", line: "raftally budget list spend globex" }],
   exits: USUAL_EXITS,
   run: (parsed, terminal) =>
     explainingErrors(parsed, terminal, "list the budgets", async () => {
@@ -139,7 +139,7 @@ const deleteCommand = command({
   positionals: ["POLICY", "SUBJECT", "BUDGET"],
   options: { dryRun: SHARED.dryRun, reason: SHARED.reason, ...CLIENT_OPTIONS },
   examples: [
-    { description: "lift the cap of a project", line: "raftally budget delete spend acme project=web" },
+    { description: "lift the cap of a project", line: "raftally budget delete spend globex project=web" },
   ],
   exits: WRITE_EXITS,
   run(parsed, terminal) {

@@ -119,11 +119,9 @@ const list = command({
   async run(parsed, terminal) {
     return explainingErrors(parsed, terminal, "list the webhooks", async () => {
       const webhooks = await createClient(parsed.values).webhooks.list();
-      const columns = ["name", "state", "lag", "parked", "concurrency", "parts", "last error", "URL"].map(
-        (title) => ({
-          title,
-        }),
-      );
+      const parts = webhooks.some(({ groupBy = "label" }) => groupBy !== "label") ? ["parts"] : [];
+      const titles = ["name", "state", "lag", "parked", "concurrency", ...parts, "last error", "URL"];
+      const columns = titles.map((title) => ({ title }));
       const rows = webhooks.map(
         ({ name, state, lagMs, parked, concurrency = 1, groupBy = "label", lastError, lastErrorAt, url }) => [
           name,
@@ -131,7 +129,7 @@ const list = command({
           lagMs === 0 ? "none" : formatTimeSpan(lagMs),
           `${parked}`,
           `${concurrency}`,
-          groupBy,
+          ...parts.map(() => groupBy),
           lastError === undefined ? "" : `${lastError} at ${lastErrorAt}`,
           printable(url),
         ],
