@@ -41,13 +41,14 @@ export function parseLabels(
   return { labels };
 }
 
-/** Derived IDs depend on this text. It is empty without labels, and no value has a line break. */
+/** Derived IDs depend on this text, which is normalized because a program may save accents in another form. It is empty without labels. */
 export function encodeLabels(labels: RowLabels | undefined): string {
   return labels === undefined
     ? ""
     : Object.entries(labels)
         .map(([name, value]) => `\n${name}=${value}`)
-        .join("");
+        .join("")
+        .normalize();
 }
 
 /** Whether two events differ in a label that both have. Otherwise they can be one row, imported with other `--labels`. */

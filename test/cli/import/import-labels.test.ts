@@ -73,6 +73,17 @@ describe("an import with --labels", () => {
     expect(error).toMatch(/project=web\n.*no label key,/s);
   });
 
+  it("stops at two spellings of a value, unless the names are exact", async () => {
+    const content = file("1,web,k", "2,Web,k");
+    expect(await bill(content)).toEqual([1, {}]);
+    expect(await bill(content, `${BY_PROJECT} --exact-names`)).toEqual([0, { web: 1, Web: 2 }]);
+  });
+
+  it("counts no row again whose accents were saved in another form", async () => {
+    await bill(file("1,café,k", "2,web,k"));
+    expect(await bill(file("1,café,k", "2,web,k").normalize("NFD"))).toEqual([0, { café: 1, web: 2 }]);
+  });
+
   it("stops at two rows with one ID and other labels", async () => {
     const content = "id,customer,date,tokens,project\nx,acme,2030-01-05,4,web\nx,acme,2030-01-05,4,app";
     expect(await bill(content)).toEqual([1, {}]);
