@@ -25,7 +25,7 @@ import { planHistory, putGrant, startPeriod } from "./plan-commands.ts";
 
 /** The name `model` is never listed. */
 export const LABEL_NAMES = ["key", "model", "project"] as const;
-export const BUDGETED = "spend";
+const BUDGETED = "spend";
 const WITH_MEASURE = "seats";
 const SUBJECT = "x";
 
