@@ -102,8 +102,9 @@ async function compareReservations(): Promise<string> {
 
 async function compareKeys(): Promise<void> {
   const many = await start((context) => startManyKeys(context, scaled(50_000), scaled(5_000)));
-  const few = await start((context) => startManyKeys(context, FEW, FEW));
-  await compare([many, few], CHECK_CALLERS);
+  const fewBudgets = await start((context) => startManyKeys(context, scaled(50_000), FEW));
+  const fewKeys = await start((context) => startManyKeys(context, FEW, FEW));
+  await compare([many, fewBudgets, fewKeys], CHECK_CALLERS);
 }
 
 try {

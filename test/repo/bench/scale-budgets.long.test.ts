@@ -19,6 +19,8 @@ it("the benchmark of budgets compares them with a shadow policy and with few key
     "shadow",
     "budgets / shadow",
     "1,000 keys, 100 budgets",
+    "1,000 keys, 5 budgets",
+    "1,000 keys, 100 budgets / 1,000 keys, 5 budgets",
     "5 keys, 5 budgets",
     "1,000 keys, 100 budgets / 5 keys, 5 budgets",
   ]);
