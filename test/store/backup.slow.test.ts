@@ -127,7 +127,7 @@ describe("a backup file", { timeout: 180_000 }, () => {
     // A later state in a backup of this format.
     const length = bytes.readUInt32LE(12);
     const inside = Buffer.from(bytes.subarray(length, bytes.length - 40));
-    inside.writeUInt32BE(7, 60);
+    inside.writeUInt32BE(8, 60);
     const sha256 = createHash("sha256").update(inside).digest("hex");
     const header = withHeader((json) => json.replace(backup.manifest.sha256, sha256));
     const content = sealed(Buffer.concat([header.subarray(0, length), inside, header.subarray(-40)]));
