@@ -29,18 +29,17 @@ it("edits, rebills and direct increments match the reference model in logs of cl
 });
 
 it("writes to periods without a row or on another calendar match the reference model", {
-  timeout: 300_000,
+  timeout: 600_000,
 }, () => {
-  const seen = new Set<string>();
-  for (const seed of range(251, sized(254, 260))) {
+  const missing = new Set<string>(NAMED_PERIOD_CASES);
+  for (const seed of range(251, 275)) {
+    // A stray needs a month that no write has reached before the upgrade, which only some seeds have.
+    if (missing.size === 0 && seed > sized(254, 260)) break;
     const drawn = new World(seed, { length: "short" }).profile;
     const profile = { ...calm(drawn), ...PROFILE, namedPeriods: true };
     const world = new World(seed, { length: "short", profile });
     world.run();
-    for (const name of world.modelCases) seen.add(name);
+    for (const name of world.modelCases) missing.delete(name);
   }
-  expect(
-    NAMED_PERIOD_CASES.filter((name) => !seen.has(name)),
-    "never happened",
-  ).toEqual([]);
+  expect([...missing], "never happened").toEqual([]);
 });
