@@ -60,7 +60,7 @@ const anyOperation: fc.Arbitrary<Operation> = fc.oneof(
 );
 
 describe("an operation with labels or a budget", () => {
-  it("survives its encoding, stays within its estimated size, and needs cluster version 13", () => {
+  it("survives its encoding, stays within its estimated size, and needs cluster version 13", async () => {
     const property = fc.property(anyOperation, (operation) => {
       const bytes = packOperation(operation);
       expect(unpackOperation(bytes)).toEqual(operation);
@@ -68,7 +68,7 @@ describe("an operation with labels or a budget", () => {
       expect(commandProblem({ operation })).toBeUndefined();
       expect(commandVersion({ operation })).toBe(LABELS_VERSION);
     });
-    fc.assert(property, SEEDED);
+    await fc.assert(property, SEEDED);
   });
 
   it.each([
@@ -108,14 +108,14 @@ describe("an operation with labels or a budget", () => {
   });
 });
 
-it("labels convert to an object and back", () => {
+it("labels convert to an object and back", async () => {
   const property = fc.property(fc.dictionary(anyName, anyValue, { minKeys: 1 }), (values) => {
     expect(fromLabels(toLabels(values) ?? [])).toEqual(values);
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
 
-it("a verdict's budget survives both encodings of outcomes, and a resize's budget reaches the front end", () => {
+it("a verdict's budget survives both encodings of outcomes, and a resize's budget reaches the front end", async () => {
   const anyBudget = fc.record(
     {
       name: anyBudgetName,
@@ -156,5 +156,5 @@ it("a verdict's budget survives both encodings of outcomes, and a resize's budge
       ),
     ).toEqual(outcomes);
   });
-  fc.assert(property, SEEDED);
+  await fc.assert(property, SEEDED);
 });
