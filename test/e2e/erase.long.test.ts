@@ -26,6 +26,7 @@ import {
   subjectPaths,
   succeed,
   useBilling,
+  useBudgets,
   useLimits,
   useMeasures,
   useOldRules,
@@ -260,11 +261,23 @@ it(
     for (const customer of [SHORT, LONGER]) await useOldRules(url, customer);
     await retireRules(url, [SHORT, LONGER]);
     for (const customer of [SHORT, LONGER])
-      for (const use of [useLimits, useBilling, useMeasures]) await use(url, customer);
+      for (const use of [useLimits, useBilling, useMeasures, useBudgets]) await use(url, customer);
     // The session of this client remembers its last response.
     await cluster.client().limit({ policy: "api", subject: LONGER.subject, cost: 0 });
     await until(() => receiver.fields("period.closed", "subject").length >= 2, "both periods are delivered");
-    const kinds = ["event", "label", "grant", "slot", "seat", "once", "hold", "user", "reading"];
+    const kinds = [
+      "event",
+      "label",
+      "grant",
+      "slot",
+      "seat",
+      "once",
+      "hold",
+      "user",
+      "reading",
+      "key",
+      "project",
+    ];
     const traces = [LONGER.subject, "db8%3Abbbb", ...kinds.map((kind) => `${LONGER.tag}-${kind}`)];
     expect((await searchBackup(cluster, traces)).found).toEqual(traces);
 
@@ -273,6 +286,7 @@ it(
     await useLimits(url, SHORT);
     await useBilling(url, SHORT, true);
     await useMeasures(url, SHORT);
+    await useBudgets(url, SHORT);
     await succeed(url, "POST /v1/usage", { policy: "closing", subject: SHORT.subject, event: "again" });
     await expectErasure(cluster, LONGER, { ...SHORT, hasReturned: true });
 
@@ -325,6 +339,7 @@ it(
     programs.clear();
     await cluster.startAll();
     await untilVersion(cluster, NEWEST_VERSION);
+    for (const customer of customers) for (const use of [useMeasures, useBudgets]) await use(url, customer);
 
     const retried = await startUsageLoad(cluster);
     // The erased customer has its own calendar in this policy, so the erasure outdates the calendars of these callers too.

@@ -183,6 +183,19 @@ export async function useMeasures(url: string, { subject, tag }: Customer): Prom
   expect(await succeed(url, "POST /v1/usage", reading)).toMatchObject({ status: "counted", used: 8 });
 }
 
+/** Like {@link useMeasures}, for named labels, a budget and its notices. */
+export async function useBudgets(url: string, { subject, tag }: Customer): Promise<void> {
+  await succeed(url, "PUT /v1/policies/spend", { ...MONTH, labels: ["key"] });
+  const key = `${tag}-key`;
+  await succeed(url, `PUT /v1/policies/spend/subjects/${subject}/budgets/key=${key}`, {
+    max: 1,
+    notifyAt: [100],
+  });
+  const call = { policy: "spend", subject, labels: { key, project: `${tag}-project` } };
+  for (const allowed of [true, false])
+    expect(await succeed(url, "POST /v1/limit", call)).toMatchObject({ allowed });
+}
+
 const LIVE = Object.keys(POLICIES).filter((name) => name !== "deleted");
 const METERED = LIVE.filter((name) => "per" in (POLICIES[name] ?? {}));
 
@@ -205,6 +218,8 @@ export function subjectPaths({ subject, network }: Customer): readonly string[] 
       `/v1/policies/${policy}/subjects/${subject}`,
       `/v1/usage?policy=${policy}&subject=${subject}`,
     ]),
+    `/v1/policies/spend/subjects/${subject}/budgets`,
+    `/v1/usage?policy=spend&subject=${subject}&groupBy=labels.project`,
     ...keys.flatMap((key) => [`/v1/counters/${key}/events`, `/v1/counters/${key}/holds`]),
   ];
 }
