@@ -59,7 +59,9 @@ describe("the Prometheus alert rules", () => {
     "have three promtool cases for %s: silent when healthy, silent before its delay, and then firing",
     (name) => {
       const tests = TESTS.filter(({ alertname }) => alertname === name);
-      expect(tests.map(({ exp_alerts: raised }) => raised.length > 0)).toEqual([false, false, true]);
+      // This alert has a second summary, for a copy without a backup.
+      const firing = name === "RaftallyBackupLogBehind" ? [true, true] : [true];
+      expect(tests.map(({ exp_alerts: raised }) => raised.length > 0)).toEqual([false, false, ...firing]);
     },
   );
 
