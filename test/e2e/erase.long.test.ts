@@ -261,23 +261,13 @@ it(
     for (const customer of [SHORT, LONGER]) await useOldRules(url, customer);
     await retireRules(url, [SHORT, LONGER]);
     for (const customer of [SHORT, LONGER])
-      for (const use of [useLimits, useBilling, useMeasures, useBudgets]) await use(url, customer);
+      for (const use of [useLimits, useBilling, useMeasures]) await use(url, customer);
+    // The latest release reads this cluster's backups below, which it cannot do once a call has labels.
+    await succeed(url, "PUT /v1/policies/spend", { max: 1, per: "month" });
     // The session of this client remembers its last response.
     await cluster.client().limit({ policy: "api", subject: LONGER.subject, cost: 0 });
     await until(() => receiver.fields("period.closed", "subject").length >= 2, "both periods are delivered");
-    const kinds = [
-      "event",
-      "label",
-      "grant",
-      "slot",
-      "seat",
-      "once",
-      "hold",
-      "user",
-      "reading",
-      "key",
-      "project",
-    ];
+    const kinds = ["event", "label", "grant", "slot", "seat", "once", "hold", "user", "reading"];
     const traces = [LONGER.subject, "db8%3Abbbb", ...kinds.map((kind) => `${LONGER.tag}-${kind}`)];
     expect((await searchBackup(cluster, traces)).found).toEqual(traces);
 
@@ -286,7 +276,6 @@ it(
     await useLimits(url, SHORT);
     await useBilling(url, SHORT, true);
     await useMeasures(url, SHORT);
-    await useBudgets(url, SHORT);
     await succeed(url, "POST /v1/usage", { policy: "closing", subject: SHORT.subject, event: "again" });
     await expectErasure(cluster, LONGER, { ...SHORT, hasReturned: true });
 
@@ -359,6 +348,9 @@ it(
     await context.annotate(
       JSON.stringify({ unretried: await unretried.stop(), retried: await retried.stop() }),
     );
+    // The other label names a budget, so remembered responses have it until they expire.
+    const projects = customers.map(({ tag }) => `project=${tag}-project`);
+    expect((await searchBackup(cluster, projects)).found).toEqual([`project=${LONGER.tag}-project`]);
     await expectEqualStates(cluster);
     expect(cluster.crashes).toEqual([]);
   },
