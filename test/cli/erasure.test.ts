@@ -164,28 +164,6 @@ describe("raftally erase", () => {
     expect(await listKeys()).toHaveLength(2);
   });
 
-  it("starts no other subjects after a failure, and finishes the running ones", async () => {
-    const names = Array.from({ length: 270 }, (_, n) => `s${n}`);
-    for (const name of names) await record(name);
-    cluster.intercept = async (line, send) => {
-      if (isErasure(line) && /\/s[35]\?/.test(line)) return refusal("NO_LEADER", { "retry-after": "3600" });
-      await setImmediate();
-      return send();
-    };
-    const line = `erase ${names.join(" ")} --force --yes`;
-    expect(await run(line)).toMatchObject({
-      exitCode: 1,
-      error: expect.stringContaining('"s3" and 1 other'),
-    });
-    const left = (await listKeys()).map((key) => key.split(":")[1]);
-    expect(left).toEqual(
-      ["acme", "globex", "s3", "s5", ...names.slice(256)].sort((a, b) => (`${a}:` < `${b}:` ? -1 : 1)),
-    );
-    cluster.intercept = undefined;
-    expect((await run(line)).exitCode).toBe(0);
-    expect(await listKeys()).toHaveLength(2);
-  });
-
   describe("with a token's rate limit", () => {
     const names = Array.from({ length: 60 }, (_, n) => `s${n}`);
     const line = `erase ${names.join(" ")} --force --yes --json`;

@@ -1,4 +1,4 @@
-/** The Redis port of a sick follower. test/node/health.test.ts covers when the node refuses writes. */
+/** The Redis port of a sick follower. test/node/health.slow.test.ts covers when the node refuses writes. */
 
 import { once } from "node:events";
 import { describe, expect, it, onTestFinished, vi } from "vitest";

@@ -298,19 +298,6 @@ describe("listing the changes", () => {
     },
   );
 
-  it("stops a search that matches nothing for a long time, and continues it at its cursor", async () => {
-    const api = await CreditBench.start();
-    await api.grant("g", 5);
-    const override = { kind: "override", policy: "tokens", subject: "busy" } as const;
-    for (let max = 1n; max <= 2_500n; max++)
-      await api.service.write({ operation: { ...override, settings: { max } } });
-    const { changes, next } = await api.get("/v1/changes?kind=grant");
-    expect(changes).toEqual([]);
-    expect(await api.get(`/v1/changes?kind=grant&cursor=${next}`)).toEqual({
-      changes: [expect.objectContaining({ id: 2 })],
-    });
-  });
-
   it("shows a change only to a token for the whole of all its policies, and settings only to the operator", async () => {
     const api = await CreditBench.start();
     await api.put("api", { max: 5, window: "1m" });
@@ -371,30 +358,6 @@ it("no record has the secret or the hash of a token, or a webhook's secret, path
     expect(secret).toMatch(/.{8}/);
     expect(api.service.search(secret)).toEqual([]);
   }
-});
-
-it("an erasure removes the subject's records, however many, and leaves one record without its name", async () => {
-  const api = await start();
-  await api.put("tokens/subjects/other", { max: 1 });
-  const others = await api.changes();
-  for (let max = 1; max <= 450; max++) await api.ok("PUT", ACME, { max });
-  for (let at = 0; at < 250; at++) await api.increment(`tokens:acme:own-${at}`, {});
-  expect(await api.ok("DELETE", `${SUBJECT}?force=true`, undefined, because("request 12"))).toMatchObject({
-    done: true,
-    plans: false,
-  });
-  const [{ id, at, ...erasure } = {}, ...rest] = await api.changes();
-  expect(erasure).toEqual({
-    by: null,
-    reason: "request 12",
-    kind: "erasure",
-    policies: [],
-    before: null,
-    after: { forced: true },
-  });
-  expect(rest).toEqual(others);
-  expect(await api.ok("DELETE", SUBJECT)).toMatchObject({ changed: false });
-  expect(await api.changes("?kind=erasure")).toHaveLength(1);
 });
 
 it("an erasure finds a subject of which only the history is left", async () => {

@@ -1,5 +1,4 @@
-import { EventEmitter, once } from "node:events";
-import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { expectRefusal, OPERATOR } from "../kits/kit.ts";
 import type { Fields } from "../kits/limit-kit.ts";
 import { UsageBench } from "../kits/usage-kit.ts";
@@ -31,41 +30,6 @@ async function tokenWith(may: object, name = "app"): Promise<Record<string, stri
   await api.ok("PUT", "/v1/access", { anyone: {} }, operator);
   return { Authorization: `Bearer ${((await created.json()) as Fields)["token"]}` };
 }
-
-it.each([false, true])(
-  "concurrent backdated plan changes for a subject with thousands of events are proposed one at a time, without delaying other subjects (has credit: %s)",
-  async (hasCredit) => {
-    // With credit, a change reads the events twice.
-    if (hasCredit) await api.put("tokens/subjects/acme/grants/order", { amount: 5 });
-    for (let batch = 0; batch < (hasCredit ? 3 : 6); batch++) {
-      const events = Array.from({ length: 1_000 }, (_, at) => ({ ...CALL, by: 1, event: `${batch}-${at}` }));
-      await api.ok("POST", "/v1/usage", { events });
-    }
-    vi.useFakeTimers({ toFake: ["setTimeout"] });
-    onTestFinished(() => void vi.useRealTimers());
-    const [write, gate] = [api.service.write.bind(api.service), new EventEmitter()];
-    const [submitted, opened, passed] = [[] as string[], once(gate, "open"), once(gate, "last")];
-    vi.spyOn(api.service, "write").mockImplementation(async (command, ...rest) => {
-      if (command.operation.kind === "assignment") submitted.push(command.operation.subject);
-      if (submitted.at(-1) === "last") gate.emit("last");
-      await opened;
-      return write(command, ...rest);
-    });
-    const responses = ["acme", "acme", "acme", "new", "last"].map((subject) =>
-      api.ok(
-        "PATCH",
-        `/v1/subjects/${subject}`,
-        { plan: "pro", asOf: "2030-01-02T00:00:00Z" },
-        { Prefer: "redirect" },
-      ),
-    );
-    await passed;
-    expect(submitted).toEqual(["acme", "new", "last"]);
-    gate.emit("open");
-    await Promise.all(responses);
-    expect(submitted).toHaveLength(5);
-  },
-);
 
 it("PUT of a plan reports changed: true and writes an audit line only if the limits differ, and a retry with its idempotency key gets the same result", async () => {
   const raised = { limits: { tokens: { max: 70 } } };

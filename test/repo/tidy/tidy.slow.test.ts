@@ -57,7 +57,7 @@ describe("the list of files that the repository checks examine", () => {
     for (const path of [
       "package.json",
       "src/raft/types.ts",
-      "test/repo/tidy/tidy.test.ts",
+      "test/repo/tidy/tidy.slow.test.ts",
       ".ci/run",
       ".gitignore",
     ]) {
