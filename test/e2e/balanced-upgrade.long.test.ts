@@ -102,15 +102,31 @@ async function listBackupFindings(cluster: ProcessCluster): Promise<string[]> {
   return codes.filter((code) => code.startsWith("backup"));
 }
 
-/** The leader appends an entry every second, so the restore stops at the index whose digest a node has reported. */
-async function expectLiveDigest(cluster: ProcessCluster, folder: string): Promise<void> {
+interface LiveState {
+  readonly index: number;
+  readonly digest: number;
+}
+
+async function readLiveState(cluster: ProcessCluster): Promise<LiveState> {
   const { status } = await new NodeClient(cluster.node("n1").url, { token: OPERATOR }).status();
-  const applied = defined(status.applied, "test: the node has a state");
-  await until(() => (listStretches(folder).at(-1)?.end.index ?? 0) >= applied, "the log is copied");
+  return {
+    index: defined(status.applied, "test: the node has a state"),
+    digest: defined(status.digest, "test: an operator sees it"),
+  };
+}
+
+async function restoreUntil(folder: string, point: string): Promise<LiveState> {
   const identity = ["--data", join(makeFolder(), "r1"), "--id", "r1", "--cluster-id", "restored"];
-  const restored = await raftally(["restore", folder, "--until", `${applied + 1}`, ...identity, "--json"]);
+  const restored = await raftally(["restore", folder, "--until", point, ...identity, "--json"]);
   expect(restored.exitCode, restored.error).toBe(0);
-  expect(JSON.parse(restored.out).digest).toBe(defined(status.digest, "test: an operator sees it"));
+  const { from, digest } = JSON.parse(restored.out);
+  return { index: from.index, digest };
+}
+
+/** The leader appends an entry every second, so the restore stops at the index whose digest a node has reported. */
+async function expectRestored(folder: string, live: LiveState): Promise<void> {
+  await until(() => (listStretches(folder).at(-1)?.end.index ?? 0) >= live.index, "the log is copied");
+  expect(await restoreUntil(folder, `${live.index + 1}`)).toEqual(live);
 }
 
 it("the totals, invoices and backups of an application of 3.0.0 are exact through an upgrade behind a load balancer, and the new rules of the state machine wait for the last node", async (context) => {
@@ -143,13 +159,18 @@ it("the totals, invoices and backups of an application of 3.0.0 are exact throug
   const folder = makeFolder();
   const oldSchedule = await startOldSchedule(folder, cluster.node("n1").url);
   const oldBackups = listFiles(folder, ".backup");
+  const beforeTime = await readLiveState(cluster);
+  await billing.advance();
+  const time = new Date().toISOString();
+  await billing.advance();
+  const beforeUpgrade = await readLiveState(cluster);
 
   // The schedule restarts with the node on its machine. That is the first one, so it copies the log of a mixed cluster.
   await upgrade("n1");
   expect(await stopSchedule(oldSchedule)).toBe(0);
   const schedule = startSchedule(folder, cluster.urls, "--token", OPERATOR);
   await billing.advance();
-  await expectLiveDigest(cluster, folder);
+  await expectRestored(folder, await readLiveState(cluster));
   await upgrade("n2");
   // The callers reach a new node, which leads or forwards to the old one.
   for (const leader of ["n3", "n1"]) {
@@ -183,9 +204,13 @@ it("the totals, invoices and backups of an application of 3.0.0 are exact throug
   expect((await admin.sum({ prefix: "tokens:" })).sum).toBe(BigInt(total));
   await context.annotate(JSON.stringify({ calls, invoices: delivered().size }));
   await expectEqualStates(cluster);
-  await expectLiveDigest(cluster, folder);
+  await expectRestored(folder, await readLiveState(cluster));
   // The restore has replayed the whole upgrade, from the backup of 3.0.0.
   expect(listFiles(folder, ".backup")).toEqual(oldBackups);
+  await expectRestored(folder, beforeUpgrade);
+  const { index } = await restoreUntil(folder, time);
+  expect(index).toBeGreaterThan(beforeTime.index);
+  expect(index).toBeLessThan(beforeUpgrade.index);
   expect(await listBackupFindings(cluster)).toEqual([]);
   expect(await stopSchedule(schedule)).toBe(0);
   await expectBudgetsToSurvive(cluster);
