@@ -190,8 +190,12 @@ export function outcomeOf(itemOutcomes: readonly ItemOutcome[], ticket: Ticket):
 }
 
 function listedOutcome(outcome: Outcome, offset: number): Outcome {
-  if (outcome.kind === "done")
-    return { ...outcome, parts: [defined(outcome.parts?.[offset], "combiner: each event has an outcome")] };
+  if (outcome.kind === "done") {
+    // A spread would take several times as long, for each event.
+    const { results, time, replayed } = outcome;
+    const parts = [defined(outcome.parts?.[offset], "combiner: each event has an outcome")];
+    return { kind: "done", results, parts, time: defined(time, "combiner: usage has a time"), replayed };
+  }
   assert(outcome.position === offset, "combiner: an event gets only its own refusal");
   return { ...outcome, position: 0 };
 }

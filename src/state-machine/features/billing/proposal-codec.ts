@@ -38,6 +38,8 @@ export const RESOLVED_ANCHOR_BYTES = 110;
 /* Most events share one proposal, which the front end then encodes and checks only once. */
 export const encodeProposal: (proposal: PeriodProposal) => Wire = memoizeLatest(toFields);
 export const decodeProposal: (value: unknown) => PeriodProposal = memoizeLatest(fromFields);
+/** An upper bound for the encoded size. */
+export const proposalBytes: (proposal: PeriodProposal) => number = memoizeLatest(countBytes);
 
 function toFields(proposal: PeriodProposal): Wire {
   const { serial, name, from, until, nominalUntil, mayCollide, nearby, legacyEnds } = proposal;
@@ -45,9 +47,7 @@ function toFields(proposal: PeriodProposal): Wire {
   return [serial, name, from, until, nominalUntil, mayCollide, nearby, legacyEnds, ...inferred];
 }
 
-/** An upper bound for the encoded size. */
-export function proposalBytes(proposal: PeriodProposal | undefined): number {
-  if (proposal === undefined) return 0;
+function countBytes(proposal: PeriodProposal): number {
   const { nearby, legacyEnds, inferred } = proposal;
   const names = nearby.reduce((sum, name) => sum + name.length + 2, NAME_BYTES * (1 + inferred.length));
   return names + NUMBER_BYTES * (6 + legacyEnds.length + 3 * inferred.length);

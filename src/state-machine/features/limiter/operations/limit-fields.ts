@@ -238,12 +238,17 @@ export function hasExtension(limit: AnyLimit): boolean {
 }
 
 export function encodeExtension(limit: AnyLimit, previous: AnyLimit | undefined): Wire {
-  return wire.wireTuple(
-    EXTENSIONS.map(({ name, aspect }) => {
-      const value = limit[name];
-      return value === undefined ? undefined : aspect.encode(value, previous);
-    }),
-  );
+  const values: Wire[] = [];
+  let absent = 0;
+  for (const { name, aspect } of EXTENSIONS) {
+    const value = limit[name];
+    if (value === undefined) absent++;
+    else {
+      for (; absent > 0; absent--) values.push(null);
+      values.push(aspect.encode(value, previous));
+    }
+  }
+  return values;
 }
 
 export function decodeExtension(limit: AnyLimit, extension: unknown, previous: AnyLimit | undefined): void {
@@ -269,6 +274,7 @@ export function decodeColumns(
   COLUMNS.forEach(({ name, aspect }, column) => {
     if (!wire.isSet(columns[column])) return;
     const values = wire.decodeArray(columns[column]);
-    for (const [at, limit] of limits.entries()) setField(limit, name, aspect.decode(values[at], isUsage));
+    let at = 0;
+    for (const limit of limits) setField(limit, name, aspect.decode(values[at++], isUsage));
   });
 }

@@ -9,7 +9,7 @@
  *     periods   [serial, from, until, [name, from, until, calendar, mayCollide] ...]   the candidates, then the others
  */
 
-import { BODY_BYTES_MAX, greater, LIMITS_MAX, USAGE_MAX } from "../../../../base/index.ts";
+import { BODY_BYTES_MAX, greater, LIMITS_MAX, memoizeLatest, USAGE_MAX } from "../../../../base/index.ts";
 import {
   badKey,
   decodeExpiry,
@@ -71,22 +71,18 @@ const RULE_BYTES = 160;
 /** Where the rule begins in the encoding of a limit. */
 const RULE_POSITION = 5;
 
+/** The admission of a command and the size of its bundle need the same sum, one after the other. */
+const limitsBytes = memoizeLatest((limits: readonly Limit[]): number => sumBytes(limits, limitBytes));
+
 export const LIMIT: Definition<CheckLimits> = {
   tags: [TAG, PROPOSING_TAG],
   version: ({ limits }) => findFieldVersion(limits),
-  bytes: ({ limits }) => sumBytes(limits, limitBytes),
+  bytes: ({ limits }) => limitsBytes(limits),
   sizeProblem: ({ limits, isUsage }) =>
-    isUsage === true && sumBytes(limits, limitBytes) > 2 * BODY_BYTES_MAX
+    isUsage === true && limitsBytes(limits) > 2 * BODY_BYTES_MAX
       ? "these events are too long for one request; send fewer at a time"
       : undefined,
-  textProblem: ({ limits }) =>
-    firstProblem(
-      limits,
-      (limit) =>
-        badKey({ key: limitKey(limit) }) ??
-        firstProblem(counterKeys(limit), (key) => badKey({ key })) ??
-        fieldProblem(limit),
-    ),
+  textProblem: ({ limits }) => firstProblem(limits, (limit) => badKeys(limit) ?? fieldProblem(limit)),
   ...tupleCodec(encodeCheck, decodeCheck),
   fingerprint(check) {
     const parts = [check.resets === true ? "reset limits" : "limits"];
@@ -112,9 +108,17 @@ function asRequested(limit: Limit): Limit {
   return subject === undefined ? { ...limit, periods: undefined } : { ...limit, periods: undefined, subject };
 }
 
+function badKeys(limit: Limit): string | undefined {
+  // The keys of the counters begin with the limit's key, but "" and "." are invalid only as a whole key.
+  const own = "policy" in limit ? undefined : badKey(limit);
+  return own ?? firstProblem(counterKeys(limit), (key) => badKey({ key }));
+}
+
 /** The outcome of a limit names its counter twice. */
 function limitBytes(limit: Limit): number {
-  return ITEM_BYTES + RULE_BYTES + 2 * utf8Bytes(limitKey(limit)) + fieldBytes(limit);
+  const keyBytes =
+    "policy" in limit ? limit.policy.length + 1 + utf8Bytes(limit.subject) : utf8Bytes(limit.key);
+  return ITEM_BYTES + RULE_BYTES + 2 * keyBytes + fieldBytes(limit);
 }
 
 function neededAccess(limit: Limit, { resets, isUsage, change }: Check): Access<never> {
