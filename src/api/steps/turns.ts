@@ -21,6 +21,13 @@ function weighBody(text: string): number {
   return Math.max(objects, weighText(text.length));
 }
 
+/** Counts the items of a call's list. A text that contains the separator only raises the weight. */
+export function weighUsualCall(body: string): number {
+  let items = 1;
+  for (let at = body.indexOf("},{"); at >= 0; at = body.indexOf("},{", at + 1)) items++;
+  return Math.max(items, weighText(body.length));
+}
+
 export function weighText(bytes: number): number {
   return Math.floor(bytes / BYTES_PER_WEIGHT);
 }

@@ -1,8 +1,9 @@
 import * as fc from "fast-check";
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { splitUsualCalls } from "../../../src/api/request/shared-call.ts";
 import { CALLS_MAX } from "../../../src/base/index.ts";
 import { hashOfToken } from "../../../src/node/access/index.ts";
+import { CallerTurns } from "../../../src/node/service/index.ts";
 import { get, type Headers, INCREMENT, post } from "../kits/kit.ts";
 import { type Fields, LimitBench } from "../kits/limit-kit.ts";
 
@@ -138,9 +139,11 @@ it("the fast parser for /v1/calls bodies returns the same calls as JSON.parse fo
       { path: INCREMENT, headers: { "idempotency-key": '"k-1"' }, body: {} },
       { path: "/v1/limit", headers: {}, body: { limits: [{ cost: 5 }], labels: { a: "}]", b: null } } },
       { path: "/v1/usage", headers: {}, body: { events: [{ by: 5, labels: { a: "x" } }] } },
+      { path: "/v1/limit", headers: {}, body: { limits: [{ cost: 0 }, { cost: 5 }, {}], renew: true } },
+      { path: "/v1/limit", headers: {}, body: { subject: 'größe "a\\b"\n\u0001', dryRun: false } },
     ],
   });
-  expect(splitUsualCalls(text)).toHaveLength(5);
+  expect(splitUsualCalls(text)).toHaveLength(7);
   const edit = fc.tuple(fc.nat(text.length), fc.nat(3), fc.constantFrom("", ...'"\\{}[],:0a \n', "]}"));
   const property = fc.property(fc.array(edit, { maxLength: 2 }), (edits) => {
     const edited = edits.reduce(
@@ -156,10 +159,32 @@ it("the fast parser for /v1/calls bodies returns the same calls as JSON.parse fo
   await fc.assert(property, { seed: 1, numRuns: 5_000 });
 });
 
-it("the fast parser for /v1/calls bodies leaves a call with several limits to the general one", () => {
-  const calls = [{ path: "/v1/limit", headers: {}, body: { limits: [{ cost: 5 }, { cost: 5 }] } }];
-  expect(splitUsualCalls(JSON.stringify({ calls }))).toBeUndefined();
+it("the fast parser for /v1/calls bodies takes a text of half a million escapes", () => {
+  const calls = [{ path: "/v1/limit", headers: {}, body: { subject: "\n".repeat(500_000) } }];
+  expect(splitUsualCalls(JSON.stringify({ calls }))).toHaveLength(1);
 });
+
+it.for([
+  { limits: 1, weights: [200] },
+  { limits: 2, weights: [256, 144] },
+  { limits: 3, weights: [258, 258, 84] },
+])(
+  "beside another caller, 200 checks of $limits limits inside /v1/calls take turns with the weights $weights",
+  async ({ limits, weights }) => {
+    const turns = new CallerTurns(() => undefined);
+    const bench = new LimitBench({ turns });
+    await bench.put("api", { max: 1_000, window: "1m" });
+    const body = {
+      limits: Array.from({ length: limits }, (_, at) => ({ policy: "api", subject: `s${at}` })),
+    };
+    await bench.limit(body);
+    vi.spyOn(turns, "isAlone").mockReturnValue(false);
+    const taken = vi.spyOn(turns, "run");
+    const results = await run(bench, Array(200).fill({ path: "/v1/limit", headers: {}, body }));
+    expect(taken.mock.calls.map(([, weigh]) => weigh())).toEqual(weights);
+    expect(new Set(results.map(({ body }) => body["used"])).size).toBe(200);
+  },
+);
 
 it("a usage event gets the same result whether its field order selects the fast body parser or the general one", async () => {
   const [usual, other] = [new LimitBench(), new LimitBench()];
