@@ -21,8 +21,10 @@ import { encodeLabels, haveOtherValues, type RowLabels } from "./usage-labels.ts
 import type { Measure } from "./usage-measures.ts";
 import { findOpenPeriods, type OpenPeriod } from "./usage-periods.ts";
 
-/** Covers a month of daily totals. */
-const FIRST_PAGE_EVENTS = 32;
+/** An import of the latest day needs only the totals of the last few days, and each further event slows the read. */
+const FIRST_PAGE_EVENTS = 8;
+/** The client sends this many concurrent reads in several requests, so the node's threads work on them side by side. */
+const READS_MAX = 256;
 /** The later pages of concurrent reads share this many events, because checks wait while a node reads them. */
 const SHARED_EVENTS = 4_096;
 
@@ -85,7 +87,7 @@ export class ChangedRows {
   readonly #client: RaftallyClient;
   readonly #file: UsageFile;
   readonly #counters: PeriodCounters;
-  readonly #concurrency = new Concurrency();
+  readonly #concurrency = new Concurrency(READS_MAX);
   /** The period that was last found for each subject. */
   readonly #periods: Map<string, OpenPeriod>;
   readonly #readKeys = new Set<string>();

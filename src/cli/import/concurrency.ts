@@ -7,7 +7,12 @@ export const GROUP_MAX = 128;
 const GROUP_MS = 1_000;
 
 export class Concurrency {
+  readonly #sizeMax: number;
   #size = GROUP_MIN;
+
+  constructor(sizeMax: number = GROUP_MAX) {
+    this.#sizeMax = sizeMax;
+  }
 
   /** Calls `call` for one group of items at a time, and returns the results in the order of the items. */
   async map<Item, Result>(items: readonly Item[], call: (item: Item) => Promise<Result>): Promise<Result[]> {
@@ -18,7 +23,7 @@ export class Concurrency {
         ...(await Promise.all(items.slice(results.length, results.length + this.#size).map(call))),
       );
       const isSlow = performance.now() - beganMs > GROUP_MS;
-      this.#size = isSlow ? Math.max(GROUP_MIN, this.#size / 2) : Math.min(GROUP_MAX, this.#size * 2);
+      this.#size = isSlow ? Math.max(GROUP_MIN, this.#size / 2) : Math.min(this.#sizeMax, this.#size * 2);
     }
     return results;
   }

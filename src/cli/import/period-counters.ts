@@ -3,13 +3,18 @@
  * of plan can end a period in the past, however, and the rows since that end then stay in the *ended period*.
  */
 
-import { PAGE_MAX } from "../../base/index.ts";
-import { type RaftallyClient, Refused, type UsagePage } from "../../client/index.ts";
-import { LONGEST_PERIOD_MS, type PeriodUnit, takesAnchor } from "../../state-machine/index.ts";
+import { DAY_MS, PAGE_MAX } from "../../base/index.ts";
+import { type RaftallyClient, Refused } from "../../client/index.ts";
+import {
+  LONGEST_PERIOD_MS,
+  type PeriodUnit,
+  parseUtcPeriod,
+  takesAnchor,
+} from "../../state-machine/index.ts";
 import { Concurrency } from "./concurrency.ts";
 
-/** The request for one subject's periods takes about as long as this many rows in a list of the whole policy. */
-const ROWS_PER_REQUEST = 10;
+/** The request for one subject's counters takes about as long as this many rows in a list of the whole policy. */
+const ROWS_PER_REQUEST = 100;
 
 export interface FileRange {
   readonly policy: string;
@@ -28,6 +33,12 @@ export interface SubjectCounter {
 
 /** The subject as a key has it: escaped, hashed, or replaced by its network. */
 const toStoredSubject = (key: string): string | undefined => key.split(":", 2)[1];
+
+/** A token may be limited to some subjects. Returns undefined for its refusal, and rethrows any other error. */
+function unlessForbidden(error: unknown): undefined {
+  if (error instanceof Refused && error.code === "NOT_ALLOWED") return undefined;
+  throw error;
+}
 
 export class PeriodCounters {
   readonly #client: RaftallyClient;
@@ -49,7 +60,9 @@ export class PeriodCounters {
 
   /** Saves the first import of a policy a read for each subject. Returns false if the token may not read all subjects. */
   async isEmpty(): Promise<boolean> {
-    const page = await this.#readPolicyPage(1);
+    const { policy, first, last } = this.#file;
+    const selection = { policy, since: new Date(this.#earliestEnd(first)), at: new Date(last) };
+    const page = await this.#client.usage.page({ ...selection, limit: 1 }).catch(unlessForbidden);
     return page?.usage.length === 0 && page.leftOut === 0 && page.cursor === undefined;
   }
 
@@ -65,49 +78,52 @@ export class PeriodCounters {
       this.#policyKeys ??= this.#listPolicy();
     const policyKeys = await this.#policyKeys;
     const lists = await this.#concurrency.map(wanted, async ({ subject, key: own }) => {
-      const keys = policyKeys
-        ? (policyKeys.get(toStoredSubject(own)) ?? [])
-        : await this.#listSubject(subject);
-      return keys.map((key) => ({ subject, key }));
+      const stored = toStoredSubject(own);
+      const keys = policyKeys ? (policyKeys.get(stored) ?? []) : await this.#listSubject(stored);
+      const first = this.#file.earliest.get(subject) ?? 0;
+      return keys.filter((key) => this.#mayHaveRows(key, first)).map((key) => ({ subject, key }));
     });
     return lists.flat();
   }
 
-  /** Gives up once a request for each of the file's subjects would have been faster. */
+  /**
+   * Lists counters, because a usage row would cost the node ten times as much. Gives up once a request for each of the file's subjects
+   * would have been faster.
+   */
   async #listPolicy(): Promise<Map<string | undefined, string[]> | undefined> {
+    const { policy, earliest, first } = this.#file;
     const keys: string[] = [];
     let cursor: string | undefined;
-    for (let left = this.#file.earliest.size * ROWS_PER_REQUEST; left > 0; left -= PAGE_MAX) {
-      const page = await this.#readPolicyPage(Math.min(left, PAGE_MAX), cursor);
+    for (let left = earliest.size * ROWS_PER_REQUEST; left > 0; left -= PAGE_MAX) {
+      const options = { prefix: `${policy}:`, limit: Math.min(left, PAGE_MAX), ...(cursor && { cursor }) };
+      const page = await this.#client.list(options).catch(unlessForbidden);
       if (page === undefined) break;
-      keys.push(...page.usage.map(({ key }) => key));
+      for (const { key } of page.counters) if (this.#mayHaveRows(key, first)) keys.push(key);
       cursor = page.cursor;
       if (cursor === undefined) return Map.groupBy(keys, toStoredSubject);
     }
     return undefined;
   }
 
-  #listSubject(subject: string): Promise<string[]> {
-    const selection = this.#select(this.#file.earliest.get(subject) ?? 0);
-    // An expired period has no rows to compare, so its warning is ignored.
-    const rows = this.#client.usage.list({ ...selection, subject, onWarning: () => undefined });
-    return Array.fromAsync(rows, ({ key }) => key);
+  #listSubject(stored: string | undefined): Promise<string[]> {
+    const counters = this.#client.counters({ prefix: `${this.#file.policy}:${stored}:`, limit: PAGE_MAX });
+    return Array.fromAsync(counters, ({ key }) => key);
   }
 
-  /** Returns undefined if the token may not read all subjects. */
-  async #readPolicyPage(limit: number, cursor?: string): Promise<UsagePage | undefined> {
-    try {
-      return await this.#client.usage.page({ ...this.#select(this.#file.first), limit, cursor });
-    } catch (error) {
-      if (error instanceof Refused && error.code === "NOT_ALLOWED") return undefined;
-      throw error;
-    }
+  /**
+   * Whether the key is that of a period which can have rows from `first` on. A period's name has its bounds before any change of plan,
+   * in a local time that differs from UTC by less than a day.
+   */
+  #mayHaveRows(key: string, first: number): boolean {
+    const [, , suffixed = "", rest] = key.split(":", 4);
+    const [name = ""] = suffixed.split("~");
+    const period = rest === undefined ? parseUtcPeriod(this.#file.per, name) : undefined;
+    if (period === undefined) return false;
+    return period.from - DAY_MS <= this.#file.last && period.until + DAY_MS > this.#earliestEnd(first);
   }
 
-  /** An ended period once contained the timestamps of its rows, so its new end is less than one period before them. */
-  #select(first: number): { readonly policy: string; readonly since: Date; readonly at: Date } {
-    const { policy, per, last } = this.#file;
-    const since = this.mayHaveEnded ? Math.max(0, first - LONGEST_PERIOD_MS[per]) : first;
-    return { policy, since: new Date(since), at: new Date(last) };
+  /** A change of plan can move the end of a period that contained `first`, earlier or later, but by less than one period. */
+  #earliestEnd(first: number): number {
+    return this.mayHaveEnded ? Math.max(0, first - LONGEST_PERIOD_MS[this.#file.per]) : first;
   }
 }

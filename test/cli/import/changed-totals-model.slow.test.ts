@@ -48,7 +48,7 @@ it.each(Array.from({ length: sized(12, 60) }, (_, at) => at + 1))(
     await client.plans.put("metered", { limits: { llm: { max: 0 } } });
     await client.plans.put("team", { limits: { llm: { max: 5_000 } } });
     // Among many other subjects, the import lists the periods of each of its subjects, and not those of the policy.
-    for (let other = prng.pick([0, 30]); other > 0; other--)
+    for (let other = prng.pick([0, 210]); other > 0; other--)
       await client.usage.record({ policy: "llm", subject: `other-${other}`, event: "e", by: 0 });
     const stored: Totals = new Map();
     for (let step = 0; step < STEPS; step++) {

@@ -440,6 +440,21 @@ describe("raftally import --usage", () => {
       expect(peak).toBe(13);
     });
 
+    it.each([
+      ["that has grown", "350,web"],
+      ["that has lost its label", "100,"],
+    ])("finds a labeled total %s, in a period that a change of plan has ended", async (_, cells) => {
+      const head = "tenant,date,units,project\n";
+      await client.plans.put("metered", { limits: { llm: { max: 0 } } });
+      await client.subjects.update("ada", { plan: "metered", asOf: "2030-03-01T00:00:00Z" });
+      await usage(`${head}ada,2030-03-09,100,web`, "--labels project");
+      const anchor = "2030-03-08T00:00:00Z";
+      await client.subjects.update("ada", { plan: "team", anchor, asOf: anchor, newPeriod: true });
+      const { exitCode, error } = await usage(`${head}ada,2030-03-09,${cells}`, "--labels project");
+      expect([exitCode, error.match(/Line [0-9]+/g)]).toEqual([1, ["Line 2"]]);
+      expect(await counters()).toEqual({ "llm:ada:2030-03": 100 });
+    });
+
     it("finds the old total in any of the file's periods, behind many later events and after a reset", async () => {
       const months = (units: number): string =>
         `${PLAIN}ada,2029-11-05,1\nada,2030-01-05,${units}\nada,2029-12-05,1`;
