@@ -79,7 +79,10 @@ async function countersOf(store: NodeStore): Promise<Record<string, readonly [st
 }
 
 /** Applies the last entry of the fixture, and then a new one. */
-async function applyAfterLog(store: NodeStore, payload: Pick<Payload, "items" | "workLimit">): Promise<void> {
+async function applyAfterLog(
+  store: NodeStore,
+  payload: Pick<Payload, "items" | "workLimit" | "time">,
+): Promise<void> {
   const last = defined(store.recovered.entries.at(-1), "test: the log has entries");
   const bytes = encodePayload({
     format: payloadFormat(NEWEST_VERSION),
@@ -92,6 +95,26 @@ async function applyAfterLog(store: NodeStore, payload: Pick<Payload, "items" | 
   const entry: Entry = { ...id, ...body, chain: chainHash(last.chain, id, body) };
   await store.write({ seq: 1, append: [entry] });
   await store.apply([last, entry], false);
+}
+
+function hasBudgets(release: Fixture): boolean {
+  return fixturesSince("4.0.0").includes(release);
+}
+
+function countHeldCounters(release: Fixture): number {
+  if (hasBudgets(release)) return 7;
+  return { "0.4.0": 2, "0.5.0": 4, "0.6.0": 5, "0.7.0": 5 }[release.version] ?? 6;
+}
+
+/** The newest record comes first. */
+async function readChanges(store: NodeStore) {
+  const [answer] = (await store.query([{ kind: "changeRecords", limit: 1_000 }])).answers;
+  return (answer?.kind === "changeRecords" ? answer.records : []).map((record) => {
+    const [before, after] = [record.before, record.after].map((value) =>
+      value === undefined ? undefined : decodeChangedValue(record.kind, value),
+    );
+    return { ...record, before, after };
+  });
 }
 
 async function refusal(promise: Promise<unknown>): Promise<Error> {
@@ -175,8 +198,8 @@ describe.each(fixturesSince("0.4.0"))(
         { row: { value: 15n }, recorded: { count: 3, amount: 15n }, events: [{ id: "call 60" }] },
         { row: { value: 5n, held: 5n }, events: [] },
       ]);
-      const heldCounters = { "0.4.0": 2, "0.5.0": 4, "0.6.0": 5, "0.7.0": 5 }[release.version] ?? 6;
-      const closingPolicies = release.version === "0.4.0" ? 1 : 2;
+      const heldCounters = countHeldCounters(release);
+      const closingPolicies = release.version === "0.4.0" ? 1 : hasBudgets(release) ? 3 : 2;
       expect(await store().totals()).toMatchObject({ heldCounters, closingPolicies });
     });
 
@@ -337,9 +360,10 @@ describe.each(fixturesSince("0.8.0"))(
     it("releases the expired holds that a set has overridden, and keeps the value of the set", async () => {
       copyFixture(release);
       const store = await open("fixture");
-      expect(await store.totals()).toMatchObject({ heldCounters: 6, overriddenCounters: 1 });
+      const heldCounters = countHeldCounters(release);
+      expect(await store.totals()).toMatchObject({ heldCounters, overriddenCounters: 1 });
       await applyAfterLog(store, { items: [], workLimit: 10_000 });
-      expect(await store.totals()).toMatchObject({ heldCounters: 5, overriddenCounters: 0 });
+      expect(await store.totals()).toMatchObject({ heldCounters: heldCounters - 1, overriddenCounters: 0 });
       expect((await countersOf(store))["tickets"]?.[0]).toBe("50");
     });
 
@@ -464,13 +488,10 @@ describe.each(fixturesSince("3.0.0"))(
     }
 
     it("returns the history of changes, with authors, reasons and the values before and after", async () => {
-      const [answer] = (await store().query([{ kind: "changeRecords", limit: 1_000 }])).answers;
-      const records = (answer?.kind === "changeRecords" ? answer.records : []).map((record) => {
-        const [before, after] = [record.before, record.after].map((value) =>
-          value === undefined ? undefined : decodeChangedValue(record.kind, value),
-        );
-        return { ...record, before, after };
-      });
+      // The records of globex from 4.0.0 on have their own test.
+      const records = (await readChanges(store())).filter(
+        ({ subject, kind }) => subject !== "globex" || (kind !== "budget" && kind !== "reset"),
+      );
       expect([...new Set(records.map(({ kind }) => kind))].sort().join(" ")).toBe(
         "appliedExpiry assignment erasure grant override plan policy rebill reset void webhook",
       );
@@ -520,6 +541,119 @@ describe.each(fixturesSince("3.0.0"))(
       const operation = check({ policy: "sliding", subject: "tyrell", cost: 0n });
       expect((await own.query([{ kind: "limit", command: { operation } }])).answers).toMatchObject([
         { outcome: { verdicts: [{ used: 7n }] } },
+      ]);
+    });
+  },
+);
+
+describe.each(fixturesSince("4.0.0"))(
+  "the current store, reading measures and budgets written by release $version,",
+  { timeout: 180_000 },
+  (release) => {
+    const store = shareFixture(release);
+    const subject = "globex";
+    const labels = ["model=mini", "project=web"];
+
+    async function readPolicy(policy: string) {
+      const [answer] = (await store().query([{ kind: "rules", subjects: [{ policy, subject }] }])).answers;
+      return defined(answer?.kind === "rules" ? answer.rules[0]?.policy : undefined, "test: it exists");
+    }
+
+    async function readStatement(policy: string, day = "2026-01-10", from: NodeStore = store()) {
+      const key = `${policy}:${subject}:${day}`;
+      return (await from.query([{ kind: "statement", key, isNewestFirst: false, limit: 9 }])).answers[0];
+    }
+
+    it.for([
+      ["users", { measure: "distinct" }],
+      ["seats", { measure: "peak" }],
+      ["traffic", { keepEventsMs: 5 * DAY_MS }],
+      ["spend", { labels: ["project"] }],
+    ] as const)("returns the settings of the policy %s", async ([policy, settings]) => {
+      expect(await readPolicy(policy)).toMatchObject({ settings });
+    });
+
+    it("returns each distinct ID once, and the readings of a peak", async () => {
+      expect(await readStatement("users")).toMatchObject({
+        row: { value: 2n },
+        events: [{ id: "ada" }, { id: "bob" }],
+      });
+      expect(await readStatement("seats")).toMatchObject({
+        row: { value: 8n },
+        events: [
+          { requested: 5n, by: 5n },
+          { requested: 8n, by: 3n },
+          { requested: 6n, by: 0n },
+        ],
+      });
+    });
+
+    it("returns the total of a period that has dropped its events, and drops those of another period when its timer is due", async () => {
+      const dropped = { recorded: { count: 1, amount: 4n }, dropped: 1, events: [] };
+      expect(await readStatement("traffic", "2026-01-01")).toMatchObject(dropped);
+      expect(await readStatement("traffic")).toMatchObject({ events: [{ id: "download 0" }] });
+      copyFixture(release);
+      const own = await open("fixture");
+      await applyAfterLog(own, { items: [], workLimit: 1_000_000, time: START_MS + 6 * DAY_MS });
+      expect(await readStatement("traffic", "2026-01-10", own)).toMatchObject(dropped);
+    });
+
+    it("returns the labels of events, the sum of a label, and budgets with their recorded and held amounts", async () => {
+      expect(await readStatement("spend")).toMatchObject({ events: [{ labels }, { labels }] });
+      const key = "spend:globex:2026-01-10";
+      const from = Date.parse("2026-01-10");
+      const until = Date.parse("2026-01-11");
+      const { answers } = await store().query([
+        {
+          kind: "periodLimits",
+          policy: await readPolicy("spend"),
+          periods: [{ subject, key, from, until, used: 0n, held: 0n }],
+          groupBy: { name: "model" },
+          ends: [until, until],
+        },
+        { kind: "budgets", policy: "spend", subject, key, limit: 9 },
+      ]);
+      const budgets = [
+        { name: "project=web", max: 10n, notifyAt: [50], used: 6n, held: 3n },
+        { name: "total", max: 50n, used: 6n, held: 3n },
+      ];
+      expect(answers).toMatchObject([
+        { amounts: [{ subtotals: new Map([["mini", 6n]]), unlabelled: 0n }] },
+        { page: { budgets } },
+      ]);
+    });
+
+    it("returns the thresholds and the refusals that a quota and a budget have reported", async () => {
+      const notices = [
+        { policy: "users", percent: 100 },
+        { policy: "users", used: 2n, left: 0n, cost: 1n },
+        { policy: "spend", budget: "project=web", percent: 50 },
+        { policy: "spend", budget: "project=web", used: 6n, left: 4n, cost: 5n },
+      ];
+      const { answers } = await store().query([{ kind: "notices", after: 9, limit: 9 }]);
+      expect(answers).toMatchObject([{ notices }]);
+    });
+
+    it("returns the records of a lifted block, a reset with a reason, dropped events and budgets", async () => {
+      const records = await readChanges(store());
+      expect(records.find(({ kind }) => kind === "appliedExpiry")).toMatchObject({ after: { dropped: 1 } });
+      expect(records.filter((record) => record.subject === subject).slice(0, 4)).toMatchObject([
+        { kind: "reset", policies: ["login"], before: { blockedUntil: START_MS + 249 + DAY_MS } },
+        { kind: "reset", by: "support", reason: "ticket 8", before: { used: 4n }, after: { used: 0n } },
+        { kind: "budget", name: "total", after: { max: 50n } },
+        { kind: "budget", name: "project=web", after: { max: 10n, notifyAt: [50] } },
+      ]);
+    });
+
+    it("returns the request that has ended a period, and that a change of plan was scheduled after the sign-up", async () => {
+      const counters = [{ subject: "nakatomi", name: "2026-01" }];
+      const { answers } = await store().query([
+        { kind: "storedPeriods", policy: await readPolicy("tokens"), counters, needsNext: false },
+        { kind: "plans", subject: "nakatomi" },
+      ]);
+      expect(answers).toMatchObject([
+        { periods: [{ ending: [START_MS + 252, START_MS + 253] }] },
+        { assignment: { hasLaterNext: true } },
       ]);
     });
   },
