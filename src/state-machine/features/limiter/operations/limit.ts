@@ -70,8 +70,6 @@ const PROPOSING_TAG = 32;
 const RULE_BYTES = 160;
 /** Where the rule begins in the encoding of a limit. */
 const RULE_POSITION = 5;
-/** Where the columns begin in the encoding of a check. */
-const COLUMNS_POSITION = 8;
 
 /** The admission of a command and the size of its bundle need the same sum, one after the other. */
 const limitsBytes = memoizeLatest((limits: readonly Limit[]): number => sumBytes(limits, limitBytes));
@@ -189,8 +187,17 @@ function encodeIds(limits: readonly Limit[]): Wire {
   return limits.map(({ event }) => (event === undefined ? null : wire.wireString(event)));
 }
 
-function decodeCheck(tuple: readonly unknown[]): CheckLimits {
-  const { 0: tag, 1: list, 2: resets, 3: ids, 4: expiry, 5: isUsage, 6: extensions, 7: isRelease } = tuple;
+function decodeCheck([
+  tag,
+  list,
+  resets,
+  ids,
+  expiry,
+  isUsage,
+  extensions,
+  isRelease,
+  ...columns
+]: readonly unknown[]): CheckLimits {
   const fields = wire.decodeArray(list);
   const most = isUsage === true ? USAGE_MAX : LIMITS_MAX;
   if (fields.length === 0 || fields.length > most)
@@ -213,7 +220,7 @@ function decodeCheck(tuple: readonly unknown[]): CheckLimits {
     limits.forEach((limit, at) => {
       limit.event = wire.decodeString(events[at]);
     });
-    decodeColumns(limits, tuple.slice(COLUMNS_POSITION), isUsage === true);
+    decodeColumns(limits, columns, isUsage === true);
   }
   if (isChange && isRelease === true && wire.isSet(expiry)) throw new MalformedBytes("a release has no hold");
   if (isChange)
@@ -229,7 +236,7 @@ function decodeCheck(tuple: readonly unknown[]): CheckLimits {
 
 function decodeLimit(value: unknown): Limit {
   const fields = wire.decodeArray(value);
-  const { 0: amount, 1: time, 2: resolved, 3: name, 4: second } = fields;
+  const [amount, time, resolved, name, second] = fields;
   const cost = wire.decodeInt64(amount);
   const at = decodeOptional(time, decodeMs);
   const periods = decodeOptional(resolved, decodePeriods);
