@@ -35,18 +35,3 @@ export async function* toBatches<Item extends { readonly identity: string }>(
     }
   if (batch.length > 0) yield batch;
 }
-
-/** Divides items into parts that share no key. A part ends with the key that brings it to `partItems`. Each key's items keep their order. */
-export function toParts<Item>(
-  items: readonly Item[],
-  toKey: (item: Item) => string,
-  partItems: number,
-): Item[][] {
-  const parts: Item[][] = [];
-  for (const group of Map.groupBy(items, toKey).values()) {
-    const last = parts.at(-1);
-    if (last !== undefined && last.length < partItems) last.push(...group);
-    else parts.push(group);
-  }
-  return parts;
-}
