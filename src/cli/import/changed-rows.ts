@@ -21,8 +21,8 @@ import { encodeLabels, haveOtherValues, type RowLabels } from "./usage-labels.ts
 import type { Measure } from "./usage-measures.ts";
 import { findOpenPeriods, type OpenPeriod } from "./usage-periods.ts";
 
-/** An import of the latest day needs only the totals of the last few days, and each further event slows the read. */
-const FIRST_PAGE_EVENTS = 8;
+/** Covers a month of daily totals. */
+const FIRST_PAGE_EVENTS = 32;
 /** The client sends this many concurrent reads in several requests, so the node's threads work on them side by side. */
 const READS_MAX = 256;
 /** The later pages of concurrent reads share this many events, because checks wait while a node reads them. */
