@@ -35,3 +35,15 @@ export async function* toBatches<Item extends { readonly identity: string }>(
     }
   if (batch.length > 0) yield batch;
 }
+
+/** Divides items into parts of at most `keysMax` keys. A part has all items of its keys, in their order. */
+export function toParts<Item>(
+  items: readonly Item[],
+  toKey: (item: Item) => string,
+  keysMax: number,
+): Item[][] {
+  const groups = [...Map.groupBy(items, toKey).values()];
+  return Array.from({ length: Math.ceil(groups.length / keysMax) }, (_, part) =>
+    groups.slice(part * keysMax, (part + 1) * keysMax).flat(),
+  );
+}
