@@ -50,15 +50,16 @@ def rate_limit(
     async def find_subject(request: HTTPConnection) -> Any:
         return await evaluate(subject, request)
 
-    source = subject if isinstance(subject, params.Depends) else Depends(find_subject)
+    # Python 3.14 evaluates annotations lazily, so a name in one must not be assigned again.
+    subject_source = subject if isinstance(subject, params.Depends) else Depends(find_subject)
+
+    async def add_labels(
+        who: Annotated[Any, subject_source], named: Annotated[Any, labels]
+    ) -> tuple[Any, Any]:
+        return who, named
 
     # Each further dependency costs CPU time, so a limit without labels gets none.
-    if labels is not None:
-
-        async def add_labels(who: Annotated[Any, source], named: Annotated[Any, labels]) -> tuple[Any, Any]:
-            return who, named
-
-        source = Depends(add_labels)
+    source = subject_source if labels is None else Depends(add_labels)
 
     async def check(
         request: HTTPConnection, response: Response, tasks: BackgroundTasks, found: Annotated[Any, source]
