@@ -15,7 +15,10 @@ import {
 } from "../../../src/state-machine/index.ts";
 import { PlanRows } from "../../../src/state-machine/storage/rules/plan-rows.ts";
 import { WriteSet } from "../../../src/state-machine/storage/transaction/write-set.ts";
-import { LimitStateRows } from "../../../src/state-machine/storage/working-set/limit-state-rows.ts";
+import {
+  LimitStateRows,
+  OFFSET_SUFFIX,
+} from "../../../src/state-machine/storage/working-set/limit-state-rows.ts";
 
 export interface Release {
   readonly key: string;
@@ -23,8 +26,8 @@ export interface Release {
   readonly row: ExpiryRow | undefined;
 }
 
-/** The scheduled change of a subject's plan, or the timer of the period with this counter. */
-export type Timer = { readonly subject: string } | { readonly key: string };
+/** The scheduled change of a subject's plan, the timer of the period with this counter, or the expiry of this counter's offset. */
+export type Timer = { readonly subject: string } | { readonly key: string } | { readonly offsetKey: string };
 
 export interface ExpiryTrace {
   /** The holds that were released before the commands, and after them. */
@@ -52,9 +55,13 @@ PlanRows.prototype.putAssignment = function (totals, subject, assignment) {
 
 const { delete: deleteState } = LimitStateRows.prototype;
 LimitStateRows.prototype.delete = function (row) {
-  if (recording !== undefined && !Number.isFinite(recording.position) && row.key.startsWith(PERIOD_TIMER)) {
-    const [policy, _lineage, ...rest] = row.key.slice(PERIOD_TIMER.length).split(":");
-    recording.trace.timers.push({ key: [policy, ...rest].join(":"), position: recording.position ?? 0 });
+  if (recording !== undefined && !Number.isFinite(recording.position)) {
+    const { trace, position = 0 } = recording;
+    if (row.key.startsWith(PERIOD_TIMER)) {
+      const [policy, _lineage, ...rest] = row.key.slice(PERIOD_TIMER.length).split(":");
+      trace.timers.push({ key: [policy, ...rest].join(":"), position });
+    } else if (row.key.endsWith(OFFSET_SUFFIX))
+      trace.timers.push({ offsetKey: row.key.slice(0, -OFFSET_SUFFIX.length), position });
   }
   deleteState.call(this, row);
 };

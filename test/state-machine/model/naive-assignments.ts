@@ -40,6 +40,8 @@ export interface Policy {
   replanned?: Pick<Stamp, "since" | "serial">;
   /** An erasure outdates the proposals for subjects without calendars, like a change with this serial. */
   erased?: number | undefined;
+  /** The schedule of each subject before a timer dropped its scheduled anchor, because its calendar had changed too often. */
+  dropped?: Map<string, { readonly eras: readonly Era[]; readonly serial: number }>;
   /** Whether a subject has had a calendar that `changes` lacks, because it was erased or only scheduled. */
   hadCalendars?: true;
 }
@@ -209,6 +211,7 @@ export class NaiveAssignments {
         reached,
         ...(hasLateTimers && { scheduledAt: next.from }),
       };
+      for (const name of reached) this.#rememberDropped(name, subject);
       for (const store of this.#move(move, { ...stamp, serial: stamp.serial + position })) store?.();
       for (const name of next.newPeriod ? reached : []) this.#endAt(name, subject, next.from, stamp.since);
       plans.record(subject, after.plan, next.from, stamp.isDated);
@@ -497,6 +500,13 @@ export class NaiveAssignments {
         else policy.overrides.delete(subject);
       };
     });
+  }
+
+  #rememberDropped(name: string, subject: string): void {
+    const policy = this.#policy(name);
+    if (policy.changes.filter((change) => change.subject === subject).length < CALENDARS_MAX) return;
+    policy.dropped ??= new Map();
+    policy.dropped.set(subject, this.schedule(name, subject));
   }
 
   #endAt(name: string, subject: string, end: number, now: number, isScheduled = false): void {

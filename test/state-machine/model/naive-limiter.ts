@@ -338,13 +338,8 @@ export class NaiveLimiter {
   }
 
   removeExpired(time: number): void {
-    for (const [name, note] of this.notes) {
-      if (note.until > time) continue;
-      const isKept = this.hasSubscriptions && name.startsWith("offset ");
-      const counter = isKept ? this.#counter(name.slice("offset ".length)) : undefined;
-      if (counter) this.notes.set(name, { ...note, until: counter.expiry ?? time + LONGEST_PERIOD_MS.month });
-      else this.notes.delete(name);
-    }
+    for (const [name, { until }] of this.notes)
+      if (until <= time && !name.startsWith("offset ")) this.notes.delete(name);
     this.#now = time;
     this.drops.runTimers(time);
     this.orphanedTimers.splice(0, NEVER, ...this.orphanedTimers.filter(({ at }) => at > time));
@@ -352,11 +347,23 @@ export class NaiveLimiter {
 
   /** Runs one timer if it is due, or all that are due. */
   runTimers(only?: Timer): void {
+    if (only === undefined || "offsetKey" in only) this.#expireOffsets(only?.offsetKey);
     if (only === undefined || "key" in only)
       for (const { periods } of [...this.policies.values(), ...this.deleted.values()])
         periods.sweep(this.#now, only?.key);
     if (only === undefined || "subject" in only)
       this.#changes += this.#assignments.advance(this.#stamp, this.hasLateTimers, only?.subject);
+  }
+
+  /** An offset counts until its timer has run, and then lasts as long as the counter that has its key. */
+  #expireOffsets(only: string | undefined): void {
+    for (const [name, note] of this.notes) {
+      const key = name.slice("offset ".length);
+      if (!name.startsWith("offset ") || note.until > this.#now || key !== (only ?? key)) continue;
+      const counter = this.hasSubscriptions ? this.#counter(key) : undefined;
+      if (counter === undefined) this.notes.delete(name);
+      else this.notes.set(name, { ...note, until: counter.expiry ?? this.#now + LONGEST_PERIOD_MS.month });
+    }
   }
 
   resetClock(time: number): void {
@@ -866,7 +873,7 @@ export class NaiveLimiter {
       takesExpiredGrants: () => this.hasBillingRecord,
       endsSpillsAtClosing: () => this.hasBillingRecord,
       returnsCredit: () => this.hasLateTimers,
-      offset: (key) => this.#read(`offset ${key}`)?.amount ?? 0n,
+      offset: (key) => this.notes.get(`offset ${key}`)?.amount ?? 0n,
       datesOverage: () => this.hasSubscriptions,
     });
     history.record({ subject: undefined, max: settings.max, since: 0 });
@@ -1526,10 +1533,21 @@ export class NaiveLimiter {
     const opened =
       this.isLegacy || eras.length === 0
         ? this.#account(limit, rule, eras)
-        : this.#openStored(policy, limit, rule, eras);
+        : this.#openStored(policy, limit, rule, this.#findDroppedEras(policy, limit) ?? eras);
     return typeof opened === "string"
       ? opened
       : { ...opened, isEnforced: enforce, block: this.#block(limit, settings) };
+  }
+
+  /** A scheduled anchor that exceeds `CALENDARS_MAX` is dropped without a new serial, so a check in flight can still bring its calendar. */
+  #findDroppedEras(
+    { dropped }: Policy,
+    { subject, proposal, at = this.#now }: Extract<Limit, { policy: string }>,
+  ): readonly Era[] | undefined {
+    const { eras, serial } = dropped?.get(subject) ?? {};
+    const isBrought =
+      eras && serial === proposal?.serial && proposal?.name === findCalendarPeriod(eras, at).name;
+    return isBrought ? eras : undefined;
   }
 
   #block(
@@ -1734,7 +1752,7 @@ export class NaiveLimiter {
     const isShortened = outlastsWindow && !this.hasFewerGuesses;
     this.#note("windows that kept a longer TTL", outlastsWindow && !isShortened);
     const stored = isShortened ? { ...found, expiry: undefined } : found;
-    const storedOffset = (hasPolicy ? this.#read(`offset ${key}`)?.amount : undefined) ?? 0n;
+    const storedOffset = (hasPolicy ? this.notes.get(`offset ${key}`)?.amount : undefined) ?? 0n;
     const newExpiry =
       period === undefined
         ? windowMs && now + windowMs

@@ -9,10 +9,6 @@ import {
   runQuery,
   WorkingSet,
 } from "../../../../src/state-machine/index.ts";
-import {
-  LIMIT_STATES,
-  OFFSET_SUFFIX,
-} from "../../../../src/state-machine/storage/working-set/limit-state-rows.ts";
 import { sized, slowCases } from "../../../support/cases.ts";
 import { budgetHistory } from "../../generators/budget-commands.ts";
 import { clawbackHistory } from "../../generators/clawback-commands.ts";
@@ -150,16 +146,8 @@ function expectAgreement(
     ...model.limiter.drops.timers.values().map(({ at }) => at),
     ...model.limiter.orphanedTimers.map(({ at }) => at),
   ];
-  // The model does not know when a work limit reaches the offset of a reset, which decides how long it outlasts its counter.
-  const countStale = (keys: readonly string[]): number =>
-    model.hasWorkLimit ? keys.filter((key) => !model.counters.has(key)).length : 0;
-  const offsets = table
-    .rows(LIMIT_STATES)
-    .upTo(Number.MAX_SAFE_INTEGER, 1_000)
-    .flatMap(({ key }) => (key.endsWith(OFFSET_SUFFIX) ? key.slice(0, -OFFSET_SUFFIX.length) : []));
-  const noted = [...notes.keys()].flatMap((name) => /^offset (.*)/s.exec(name)?.[1] ?? []);
-  expect((table.totals().limitStates ?? 0) - countStale(offsets), `seed ${seed}`).toBe(
-    notes.size - countStale(noted) + model.limiter.plans.scheduled + timers.filter(Number.isFinite).length,
+  expect(table.totals().limitStates ?? 0, `seed ${seed}`).toBe(
+    notes.size + model.limiter.plans.scheduled + timers.filter(Number.isFinite).length,
   );
   const counters = table
     .list("", undefined, 1_000)
@@ -333,6 +321,13 @@ describe("the limiter", () => {
     [291, "an earlier allowance includes a run of increments of a period without a row"],
   ])("matches the reference model in seed %i, where %s", (seed) => {
     expectAgreement(seed, WIDE, undefined, undefined, namedPeriodHistory);
+  });
+
+  it.each([
+    [107, "an increment creates a window before the previous window's offset is removed", measureHistory],
+    [151, "a check brings a scheduled anchor that a timer has dropped", webhookHistory],
+  ])("matches the reference model in seed %i, where %s", (seed, _, makeHistory) => {
+    expectAgreement(seed, WIDE, undefined, undefined, makeHistory);
   });
 
   it("matches the reference model when quotas with notices refuse calls, before and after version 13", () => {
