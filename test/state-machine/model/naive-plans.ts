@@ -210,7 +210,12 @@ interface Phase {
   readonly isScheduled?: boolean;
   /** Set if a request with `asOf` has made it. */
   readonly serial?: number;
+  /** Set if it tells nothing new, and so is not one of the `LATER_CHANGES_MAX`. */
+  readonly isRepeat?: boolean;
 }
+
+/** A request enters the history only if fewer changes than this are later. */
+const LATER_CHANGES_MAX = 32;
 
 export class NaivePlans {
   readonly plans: Map<string | undefined, { readonly id: string; readonly limits: PlanLimits }> = new Map();
@@ -302,9 +307,9 @@ export class NaivePlans {
   ): void {
     const past = this.#past(subject);
     for (const phase of past) phase.since = Math.min(phase.since, latest);
+    if (past.filter((phase) => phase.since > since && !phase.isRepeat).length >= LATER_CHANGES_MAX) return;
     if (until <= latest)
-      this.#phases.push({
-        subject,
+      this.#insert(subject, {
         since: until,
         plan: past.findLast((phase) => phase.since <= until)?.plan,
         serial,
@@ -312,14 +317,19 @@ export class NaivePlans {
     const later = [...past.map((phase) => phase.since), described.next?.from ?? since].filter(
       (time) => since < time && time < until && time <= now,
     );
-    for (const time of [since, ...later])
-      this.#phases.push({
-        subject,
+    for (const time of [since, ...later.sort((a, b) => a - b)])
+      this.#insert(subject, {
         since: time,
         plan: this.plans.get(takeDue(described, Math.min(time, now)).plan)?.id,
         isScheduled: time > since,
         serial,
       });
+  }
+
+  #insert(subject: string, phase: Phase): void {
+    const last = this.#past(subject).findLast(({ since, isRepeat }) => since <= phase.since && !isRepeat);
+    const isKnown = phase.isScheduled === true || (last?.since === phase.since && !last.isScheduled);
+    this.#phases.push({ ...phase, subject, isRepeat: isKnown && last?.plan === phase.plan });
   }
 
   forget(subject: string): void {
