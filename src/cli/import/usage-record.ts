@@ -3,6 +3,7 @@
 import { defined } from "../../base/index.ts";
 import { NotBilled, type RaftallyClient } from "../../client/index.ts";
 import { toParts } from "./batches.ts";
+import { finishAll } from "./concurrency.ts";
 import type { Written } from "./record-import.ts";
 import type { ImportedEvent } from "./usage-events.ts";
 
@@ -13,22 +14,22 @@ import type { ImportedEvent } from "./usage-events.ts";
 const REQUEST_SUBJECTS = 125;
 
 /**
- * Sends the batch as concurrent requests, so that it takes one round trip. The node runs them in turn while it has checks. All events
- * of a subject are in one request, so they keep their order.
+ * Sends the batch as concurrent requests, so that it takes one round trip. The node's bulk queue lets checks pass between
+ * them. All events of a subject are in one request, so they keep their order.
  */
 export async function recordBatch(
   client: RaftallyClient,
   policy: string,
   batch: readonly ImportedEvent[],
+  onImported: (rows: number) => void,
 ): Promise<readonly Written[]> {
   const written = new Map<ImportedEvent, Written | undefined>();
   const requests = toParts(batch, ({ subject }) => subject, REQUEST_SUBJECTS).map(async (part) => {
     const results = await record(client, policy, part);
     for (const [index, item] of part.entries()) written.set(item, results[index]);
+    onImported(results.filter((result) => result === "imported").length);
   });
-  // No request may still be running when the import reports a failure.
-  await Promise.allSettled(requests);
-  await Promise.all(requests);
+  await finishAll(requests);
   return batch.map((item) => defined(written.get(item), "import: each event has a result"));
 }
 

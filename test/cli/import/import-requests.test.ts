@@ -3,13 +3,17 @@
 import { setImmediate } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { toParts } from "../../../src/cli/import/batches.ts";
+import { finishAll } from "../../../src/cli/import/concurrency.ts";
 import { PeriodCounters } from "../../../src/cli/import/period-counters.ts";
+import { recordBatch } from "../../../src/cli/import/usage-record.ts";
+import { OutcomeUnknown } from "../../../src/client/index.ts";
 import { createImporter } from "./kit.ts";
 
 const RECORD = "POST /v1/usage";
+const INCOMPLETE = "The import is incomplete.";
 const AT = Date.parse("2030-01-05");
 const refusal = (): Response =>
-  Response.json({ status: 403, code: "FORBIDDEN", detail: "no" }, { status: 403 });
+  Response.json({ status: 403, code: "NOT_ALLOWED", detail: "no" }, { status: 403 });
 const SUBJECTS = Array.from({ length: 300 }, (_, at) => `customer-${at}`);
 const totals = (day: number): string =>
   `tenant,date,units\n${SUBJECTS.map((subject) => `${subject},2030-01-0${day},1\n`).join("")}`;
@@ -59,10 +63,26 @@ describe("an import of usage for 300 subjects", () => {
       for (let turn = 0; turn < 100; turn++) await setImmediate();
       return send();
     };
-    expect((await usage(totals(5))).exitCode).not.toBe(0);
+    expect(await usage(totals(5))).toMatchObject({ exitCode: 1, error: expect.stringContaining(INCOMPLETE) });
     expect(Object.keys(await counters())).toHaveLength(175);
     expect(JSON.parse((await usage(totals(5), "--json")).out)).toMatchObject({ imported: 125 });
     expect(Object.values(await counters())).toEqual(SUBJECTS.map(() => 1));
+  });
+
+  it("reports that nothing has changed if every request is refused", async () => {
+    const { cluster, usage } = await createImporter();
+    cluster.intercept = async (line, send) => (line === RECORD ? refusal() : send());
+    expect((await usage(totals(5))).error).toContain("nothing has changed");
+  });
+
+  it("matches the results to the rows if a batch interleaves its subjects", async () => {
+    const { cluster } = await createImporter();
+    const batch = ["first", "second"].flatMap((event) =>
+      SUBJECTS.map((subject) => ({ subject, event, by: 1n, at: AT })),
+    );
+    await recordBatch(cluster.client, "llm", batch.slice(200, 201), () => undefined);
+    const results = await recordBatch(cluster.client, "llm", batch, () => undefined);
+    expect(results).toEqual(batch.map((_, index) => (index === 200 ? "existing" : "imported")));
   });
 
   it("writes nothing if the list of the policy's periods fails", async () => {
@@ -73,6 +93,26 @@ describe("an import of usage for 300 subjects", () => {
     cluster.intercept = undefined;
     expect(Object.values(await counters())).toEqual(SUBJECTS.map(() => 1));
   });
+});
+
+it("an import of subjects is reported as incomplete if it fails within its first batch", async () => {
+  const { cluster, run } = await createImporter();
+  await cluster.client.plans.put("pro", { limits: { llm: { max: 20 } } });
+  let hasChanged = false;
+  cluster.intercept = async (_, send) => {
+    if (hasChanged) return refusal();
+    const response = await send();
+    hasChanged ||= (await response.clone().text()).includes('"changed":true');
+    return response;
+  };
+  const rows = SUBJECTS.map((subject) => `${subject},pro`);
+  expect((await run(["customer,plan", ...rows].join("\n"), "--subjects")).error).toContain(INCOMPLETE);
+});
+
+it("concurrent calls fail with an unknown outcome even if an earlier call was refused", async () => {
+  const unknown = new OutcomeUnknown(undefined, "no answer", []);
+  const late = setImmediate().then(() => Promise.reject(unknown));
+  await expect(finishAll([Promise.reject(new Error("refused")), late])).rejects.toBe(unknown);
 });
 
 it.each([
