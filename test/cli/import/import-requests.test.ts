@@ -77,8 +77,10 @@ describe("an import of usage for 300 subjects", () => {
 
   it("matches the results to the rows if a batch interleaves its subjects", async () => {
     const { cluster } = await createImporter();
+    const row = { line: 1, identity: "", by: 1n, at: AT, writtenAt: AT, hasZone: true, scale: 1n };
+    const unused = { label: undefined, labels: undefined, traits: "", otherIds: [] };
     const batch = ["first", "second"].flatMap((event) =>
-      SUBJECTS.map((subject) => ({ subject, event, by: 1n, at: AT })),
+      SUBJECTS.map((subject) => ({ ...row, ...unused, subject, event })),
     );
     await recordBatch(cluster.client, "llm", batch.slice(200, 201), () => undefined);
     const results = await recordBatch(cluster.client, "llm", batch, () => undefined);
