@@ -1,0 +1,35 @@
+/**
+ * Frees the buffers of a long stream early. V8 would wait until they take 64 MiB in a thread, whatever the size of its heap,
+ * and has no flag for that limit.
+ */
+
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { MIB } from "../base/index.ts";
+
+const SPENT_BYTES_MAX = 4 * MIB;
+
+let collect: NodeJS.GCFunction | undefined;
+
+function collectYoungGeneration(): void {
+  if (collect === undefined) {
+    // The flag applies only to contexts that are created later.
+    setFlagsFromString("--expose-gc");
+    collect = runInNewContext("gc") as NodeJS.GCFunction;
+  }
+  collect({ type: "minor" });
+}
+
+/** Yields the chunks unchanged. A chunk that is still referenced stays valid. */
+export async function* freeingSpent<Chunk extends Uint8Array>(
+  chunks: AsyncIterable<Chunk>,
+): AsyncGenerator<Chunk, undefined> {
+  let spentBytes = 0;
+  for await (const chunk of chunks) {
+    yield chunk;
+    spentBytes += chunk.length;
+    if (spentBytes < SPENT_BYTES_MAX) continue;
+    collectYoungGeneration();
+    spentBytes = 0;
+  }
+}
