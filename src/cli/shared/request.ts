@@ -79,9 +79,10 @@ export async function explainingErrors(
   }
 }
 
-/** A command that writes without the option --idempotency-key is safe to repeat. */
+/** A command that writes without the option --idempotency-key is safe to repeat. The events of an import have IDs instead of keys. */
 function rerunAdvice({ command }: Parsed<ClientValues>, error: RaftallyError): string | undefined {
-  const isWrite = error instanceof OutcomeUnknown && (error.idempotencyKey ?? error.place) !== undefined;
+  if (!(error instanceof OutcomeUnknown)) return undefined;
+  const isWrite = command.name === "import" || (error.idempotencyKey ?? error.place) !== undefined;
   return isWrite && !("idempotencyKey" in command.options) ? "the same command again" : undefined;
 }
 

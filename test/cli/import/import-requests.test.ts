@@ -3,7 +3,7 @@
 import { setImmediate } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { toParts } from "../../../src/cli/import/batches.ts";
-import { finishAll } from "../../../src/cli/import/concurrency.ts";
+import { Concurrency, finishAll } from "../../../src/cli/import/concurrency.ts";
 import { PeriodCounters } from "../../../src/cli/import/period-counters.ts";
 import { recordBatch } from "../../../src/cli/import/usage-record.ts";
 import { OutcomeUnknown } from "../../../src/client/index.ts";
@@ -109,6 +109,44 @@ it("an import of subjects is reported as incomplete if it fails within its first
   };
   const rows = SUBJECTS.map((subject) => `${subject},pro`);
   expect((await run(["customer,plan", ...rows].join("\n"), "--subjects")).error).toContain(INCOMPLETE);
+});
+
+it("an import of subjects is reported as incomplete if it fails between the two updates of a row", async () => {
+  const { cluster, run } = await createImporter();
+  for (const plan of ["pro", "team"]) await cluster.client.plans.put(plan, { limits: { llm: { max: 20 } } });
+  await cluster.client.subjects.update("acme", { plan: "team" });
+  let updates = 0;
+  cluster.intercept = async (line, send) =>
+    line.startsWith("PATCH ") && ++updates === 2 ? refusal() : send();
+  const { error } = await run("customer,plan,start_date\nacme,pro,2020-01-05", "--subjects");
+  expect(updates).toBe(2);
+  expect(error).toContain(INCOMPLETE);
+});
+
+it("an import whose only request has an unknown outcome exits with 3, and a rerun counts its row once", async () => {
+  const { cluster, usage, counters } = await createImporter();
+  const file = "tenant,date,units\nacme,2030-01-05,1";
+  cluster.intercept = async (line, send) => {
+    const response = await send();
+    return line === RECORD ? Response.json({ status: 500, code: "INTERNAL" }, { status: 500 }) : response;
+  };
+  expect(await usage(file)).toMatchObject({
+    exitCode: 3,
+    error: expect.stringContaining("try: the same command again"),
+  });
+  cluster.intercept = undefined;
+  expect((await usage(file)).exitCode).toBe(0);
+  expect(await counters()).toEqual({ "llm:acme:2030-01": 1 });
+});
+
+it("a group of calls fails only after its slowest call has ended", async () => {
+  const ended: string[] = [];
+  const call = async (item: string): Promise<void> => {
+    if (item === "refused") throw new Error(item);
+    ended.push(await setImmediate(item));
+  };
+  await expect(new Concurrency().map(["refused", "slow"], call)).rejects.toThrow("refused");
+  expect(ended).toEqual(["slow"]);
 });
 
 it("concurrent calls fail with an unknown outcome even if an earlier call was refused", async () => {
