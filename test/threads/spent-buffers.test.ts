@@ -11,6 +11,8 @@ async function* numberedChunks(count: number) {
 }
 
 it("a stream of 128 MiB leaves only its latest chunks in memory", async () => {
+  // Frees the buffers of earlier tests, which would raise the baseline.
+  for await (const chunk of freeingSpent(numberedChunks(48))) expect(chunk.length).toBe(CHUNK_BYTES);
   const before = process.memoryUsage().arrayBuffers;
   let peak = 0;
   for await (const _ of freeingSpent(numberedChunks(512)))

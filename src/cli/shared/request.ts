@@ -79,7 +79,7 @@ export async function explainingErrors(
   }
 }
 
-/** A command that writes without the option --idempotency-key is safe to repeat. The events of an import have IDs instead of keys. */
+/** A command that writes without the option --idempotency-key is safe to repeat. An import of usage sends no key, but its event IDs make a rerun safe. */
 function rerunAdvice({ command }: Parsed<ClientValues>, error: RaftallyError): string | undefined {
   if (!(error instanceof OutcomeUnknown)) return undefined;
   const isWrite = command.name === "import" || (error.idempotencyKey ?? error.place) !== undefined;

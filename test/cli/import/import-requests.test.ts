@@ -111,16 +111,28 @@ it("an import of subjects is reported as incomplete if it fails within its first
   expect((await run(["customer,plan", ...rows].join("\n"), "--subjects")).error).toContain(INCOMPLETE);
 });
 
-it("an import of subjects is reported as incomplete if it fails between the two updates of a row", async () => {
-  const { cluster, run } = await createImporter();
-  for (const plan of ["pro", "team"]) await cluster.client.plans.put(plan, { limits: { llm: { max: 20 } } });
-  await cluster.client.subjects.update("acme", { plan: "team" });
-  let updates = 0;
-  cluster.intercept = async (line, send) =>
-    line.startsWith("PATCH ") && ++updates === 2 ? refusal() : send();
-  const { error } = await run("customer,plan,start_date\nacme,pro,2020-01-05", "--subjects");
-  expect(updates).toBe(2);
-  expect(error).toContain(INCOMPLETE);
+describe("an import of subjects whose row replaces a later plan with a second update", () => {
+  async function importUntil(secondResponse: Response) {
+    const { cluster, run } = await createImporter();
+    for (const plan of ["pro", "team"])
+      await cluster.client.plans.put(plan, { limits: { llm: { max: 20 } } });
+    await cluster.client.subjects.update("acme", { plan: "team" });
+    let updates = 0;
+    cluster.intercept = async (line, send) =>
+      line.startsWith("PATCH ") && ++updates === 2 ? secondResponse : send();
+    return run("customer,plan,anchor\nacme,pro,2020-01-05", "--subjects");
+  }
+
+  it("is reported as incomplete if the request is not allowed", async () => {
+    expect((await importUntil(refusal())).error).toContain(INCOMPLETE);
+  });
+
+  it("counts one bad row if the plan was deleted meanwhile", async () => {
+    const problem = { status: 404, code: "PLAN_NOT_FOUND", detail: "the plan is gone" };
+    const { error } = await importUntil(Response.json(problem, { status: 404 }));
+    expect(error).toMatch(/Line 2.*the plan is gone/);
+    expect(error).not.toContain(INCOMPLETE);
+  });
 });
 
 it("an import whose only request has an unknown outcome exits with 3, and a rerun counts its row once", async () => {
