@@ -13,7 +13,7 @@ let collect: NodeJS.GCFunction | undefined;
 
 function collectYoungGeneration(): void {
   if (collect === undefined) {
-    // The flag applies only to contexts that are created later.
+    // The flag gives `gc` only to contexts that are created later, in any thread.
     setFlagsFromString("--expose-gc");
     collect = runInNewContext("gc") as NodeJS.GCFunction;
   }

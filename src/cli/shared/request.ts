@@ -79,9 +79,10 @@ export async function explainingErrors(
   }
 }
 
-/** A command that writes without the option --idempotency-key is safe to repeat. An import of usage sends no key, but its event IDs make a rerun safe. */
+/** A command that writes without the option --idempotency-key is safe to repeat. */
 function rerunAdvice({ command }: Parsed<ClientValues>, error: RaftallyError): string | undefined {
   if (!(error instanceof OutcomeUnknown)) return undefined;
+  // Every import can be resumed, even if its requests have no key.
   const isWrite = command.name === "import" || (error.idempotencyKey ?? error.place) !== undefined;
   return isWrite && !("idempotencyKey" in command.options) ? "the same command again" : undefined;
 }
