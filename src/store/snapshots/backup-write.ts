@@ -2,7 +2,7 @@
 
 import { createHash } from "node:crypto";
 import { open } from "node:fs/promises";
-import { freeingSpent } from "../../threads/index.ts";
+import { withEarlyGc } from "../../threads/index.ts";
 import { CorruptionError } from "../errors.ts";
 import type { BackupManifest, BackupStream, SnapshotManifest } from "../types.ts";
 import { readChunks, readTotals } from "./backup-content.ts";
@@ -38,7 +38,7 @@ async function* backupChunks(
   await using file = await open(path, "r");
   yield header;
   let bytes = 0;
-  for await (const chunk of freeingSpent(readChunks(file, manifest.bytes))) {
+  for await (const chunk of withEarlyGc(readChunks(file, manifest.bytes))) {
     whole.update(chunk);
     inside.update(chunk);
     bytes += chunk.length;

@@ -1,13 +1,13 @@
 /**
- * Frees the buffers of a long stream early. V8 would wait until they take 64 MiB in a thread, whatever the size of its heap,
- * and has no flag for that limit.
+ * Forces garbage collections during a long stream. V8 would wait until its buffers take 64 MiB in a thread, whatever the size
+ * of its heap, and has no flag for that limit.
  */
 
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { MIB } from "../base/index.ts";
 
-const SPENT_BYTES_MAX = 4 * MIB;
+const GARBAGE_BYTES_MAX = 4 * MIB;
 
 let collect: NodeJS.GCFunction | undefined;
 
@@ -21,15 +21,15 @@ function collectYoungGeneration(): void {
 }
 
 /** Yields the chunks unchanged. A chunk that is still referenced stays valid. */
-export async function* freeingSpent<Chunk extends Uint8Array>(
+export async function* withEarlyGc<Chunk extends Uint8Array>(
   chunks: AsyncIterable<Chunk>,
 ): AsyncGenerator<Chunk, undefined> {
-  let spentBytes = 0;
+  let garbageBytes = 0;
   for await (const chunk of chunks) {
     yield chunk;
-    spentBytes += chunk.length;
-    if (spentBytes < SPENT_BYTES_MAX) continue;
+    garbageBytes += chunk.length;
+    if (garbageBytes < GARBAGE_BYTES_MAX) continue;
     collectYoungGeneration();
-    spentBytes = 0;
+    garbageBytes = 0;
   }
 }
