@@ -27,6 +27,17 @@ interface Target {
   readonly event: OpenEvent | undefined;
 }
 
+/** What the budgets have decided about one call. */
+export interface BudgetDecision {
+  /** The labels under which the call counts. */
+  readonly labels: Labels | undefined;
+  readonly met: readonly MetBudget[];
+  /** The budgets that refuse the call. Undefined if there are none. */
+  readonly exceeded: readonly MetBudget[] | undefined;
+  /** Whether the call cannot move to the next period, so that waiting does not help. */
+  readonly staysInPeriod: boolean;
+}
+
 /** Whether a call in this policy needs a `CallBudgets`. Any other call pays nothing for labels. */
 export function usesLabels({ policy }: PolicySubject, { labels }: Limit): boolean {
   return (policy.hasBudgets ?? policy.settings.labels ?? labels) !== undefined && !policy.settings.measure;
@@ -37,11 +48,6 @@ export class CallBudgets {
   readonly #target: Target;
   /** A rule in the request has no labels. */
   readonly #given: Labels | undefined;
-  /* `check` sets these fields. */
-  #labels: Labels | undefined;
-  #met: readonly MetBudget[] | undefined;
-  #exceeded: MetBudget[] | undefined;
-  #staysInPeriod = false;
 
   constructor(view: LimitView, target: Target) {
     this.#view = view;
@@ -49,40 +55,30 @@ export class CallBudgets {
     this.#given = "policy" in target.limit ? target.limit.labels : undefined;
   }
 
-  get isExceeded(): boolean {
-    return this.#exceeded !== undefined;
-  }
-
   /** Finds the budgets that a call exceeds, or returns the name that it lacks. The meter must not have counted the call already. */
-  check({ check, step }: Call): CommandRefusal | undefined {
+  check({ check, step }: Call): BudgetDecision | CommandRefusal {
     const { limit, event } = this.#target;
     const settles = event?.state === "held";
     const isExempt = check.isUsage === true || check.resets === true || limit.cost < 0n;
     const missing =
       isExempt || settles || step !== "new" || limit.cost === 0n ? undefined : this.#findMissing();
     if (missing !== undefined) return lacksLabel(missing);
-    this.#labels = mergeLabels(settles ? event.event?.labels : undefined, this.#given);
-    this.#met = this.#meet(this.#labels);
-    this.#staysInPeriod = limit.at !== undefined || (settles && check.hold === undefined);
-    if (isExempt) return undefined;
-    for (const met of this.#met) {
-      const amount = limit.cost - this.#reservedIn(met);
-      if (amount <= leftInBudget(met) || (settles && amount <= 0n)) continue;
-      this.#exceeded ??= [];
-      this.#exceeded.push(met);
-    }
-    return undefined;
+    const labels = mergeLabels(settles ? event.event?.labels : undefined, this.#given);
+    const met = this.#meet(labels);
+    const exceeded = isExempt ? undefined : this.#findExceeded(met, settles);
+    const staysInPeriod = limit.at !== undefined || (settles && check.hold === undefined);
+    return { labels, met, exceeded, staysInPeriod };
   }
 
   /** Follows `Meter.take`, and appends what must be stored after the meter. An event stores its own labels. */
-  take(result: EventResult | undefined, changed: Change[]): void {
+  take(decision: BudgetDecision, result: EventResult | undefined, changed: Change[]): void {
     const { meter } = this.#target;
     const by = result?.by ?? meter.added;
-    const labels = this.#labels;
+    const { labels } = decision;
     if (result === undefined && by === 0n) return;
     if (result === undefined && labels !== undefined)
       changed.push({ store: (writer) => writer.addToLabels(meter.key, labels, by) });
-    for (const met of this.#met ?? []) {
+    for (const met of decision.met) {
       met.held -= this.#reservedIn(met);
       if (result?.isHeld) met.held += by;
       else met.used += by;
@@ -90,17 +86,21 @@ export class CallBudgets {
     }
   }
 
-  reportRefusal(changed: Change[]): void {
-    for (const met of this.#exceeded ?? []) this.#notify(changed, met, this.#target.limit.cost);
+  reportRefusal({ exceeded = [] }: BudgetDecision, changed: Change[]): void {
+    for (const met of exceeded) this.#notify(changed, met, this.#target.limit.cost);
   }
 
-  /** Adds the budget with the least left. A budget refuses even if the quota is not enforced. */
-  describe(verdict: Draft<Verdict>): void {
-    const exceeded = this.#exceeded;
-    const budget = describeLeast(exceeded ?? this.#met ?? this.#meetAsStored(), exceeded !== undefined);
+  /**
+   * Adds the budget with the least left. A budget refuses even if the quota is not enforced.
+   * @param decision - undefined for a call that counts nothing, such as a repeat.
+   */
+  describe(verdict: Draft<Verdict>, decision: BudgetDecision | undefined): void {
+    const exceeded = decision?.exceeded;
+    const met = decision?.met ?? this.#meetAsStored();
+    const budget = describeLeast(exceeded ?? met, exceeded !== undefined);
     if (budget !== undefined) verdict.budget = budget;
     if (exceeded === undefined) return;
-    const own = this.#waitMs(exceeded);
+    const own = decision?.staysInPeriod ? undefined : this.#waitMs(exceeded);
     const other = isRefusal(verdict) ? verdict.retryAfterMs : 0;
     verdict.retryAfterMs = own === undefined || other === undefined ? undefined : Math.max(own, other);
     verdict.isExceeded = true;
@@ -111,6 +111,18 @@ export class CallBudgets {
     const { owner, limit } = this.#target;
     if (!("policy" in limit)) return undefined;
     return owner.policy.settings.labels?.find((name) => !this.#given?.some((label) => hasName(label, name)));
+  }
+
+  #findExceeded(budgets: readonly MetBudget[], settles: boolean): MetBudget[] | undefined {
+    const { limit } = this.#target;
+    let exceeded: MetBudget[] | undefined;
+    for (const met of budgets) {
+      const amount = limit.cost - this.#reservedIn(met);
+      if (amount <= leftInBudget(met) || (settles && amount <= 0n)) continue;
+      exceeded ??= [];
+      exceeded.push(met);
+    }
+    return exceeded;
   }
 
   #meet(labels: Labels | undefined): readonly MetBudget[] {
@@ -135,7 +147,7 @@ export class CallBudgets {
   #waitMs(exceeded: readonly MetBudget[]): number | undefined {
     const { limit, meter } = this.#target;
     const { resetAt = 0 } = meter;
-    const neverFits = this.#staysInPeriod || exceeded.some(({ budget }) => limit.cost > budget.settings.max);
+    const neverFits = exceeded.some(({ budget }) => limit.cost > budget.settings.max);
     return neverFits || resetAt <= this.#view.time ? undefined : resetAt - this.#view.time;
   }
 

@@ -10,6 +10,7 @@ import { clampToInt64 } from "../../validate.ts";
 import type { Change, LimitView } from "../books/view.ts";
 import { CLOCK_SKEW } from "../counters/period-choice.ts";
 import { heldUnder, repeatedEvent, usedId } from "../events/events.ts";
+import type { BudgetDecision } from "./call-budgets.ts";
 import { type Charge, type FoundRule, hasPeriods, openCharge } from "./charges.ts";
 import { classifyCall } from "./limit-events.ts";
 import { type Call, type EventStep, holdExpiry, type Meter, NOT_HELD } from "./meters.ts";
@@ -194,6 +195,7 @@ interface Part extends Call {
   readonly charge: Charge;
   amount: bigint | undefined;
   wait: number | undefined;
+  budgets: BudgetDecision | undefined;
 }
 
 function count(
@@ -209,15 +211,26 @@ function count(
   const parts: Part[] = [];
   for (const charge of charges) {
     const { limit, event, meter } = charge;
-    const part: Part = { check, step, limit, event, holdsForWindow, charge, amount: undefined, wait: 0 };
+    const part: Part = {
+      check,
+      step,
+      limit,
+      event,
+      holdsForWindow,
+      charge,
+      amount: undefined,
+      wait: 0,
+      budgets: undefined,
+    };
     part.amount = meter.amount(part);
     part.wait = waitMs(time, charge, part.amount, check);
-    const refusal = part.amount === undefined ? undefined : charge.budgets?.check(part);
-    if (refusal !== undefined) return { refusal, position: parts.length };
+    const budgets = part.amount === undefined ? undefined : charge.budgets?.check(part);
+    if (budgets !== undefined && "code" in budgets) return { refusal: budgets, position: parts.length };
+    part.budgets = budgets;
     parts.push(part);
   }
   const isAllowed = parts.every(
-    ({ charge, wait }) => (!charge.isEnforced || wait === 0) && !charge.budgets?.isExceeded,
+    ({ charge, wait, budgets }) => (!charge.isEnforced || wait === 0) && !budgets?.exceeded,
   );
   const changed: Change[] = [];
   for (const { charge, wait } of parts) {
@@ -233,15 +246,15 @@ function count(
   const verdicts = new Array<Verdict>(parts.length);
   let position = 0;
   for (const part of parts) {
-    const { charge, amount, wait } = part;
+    const { charge, amount, wait, budgets } = part;
     const { limit, meter, event, store } = charge;
     const counts = isAllowed && amount !== undefined;
     const result = counts ? meter.take(part, amount) : undefined;
     if (result !== undefined && "code" in result) return { refusal: result, position };
     if (counts && (check.resets === true || limit.cost !== 0n || event !== undefined)) changed.push(meter);
     if (counts && store !== undefined) changed.push({ store });
-    if (counts) charge.budgets?.take(result, changed);
-    verdicts[position++] = toVerdict(charge, wait, result);
+    if (counts && budgets !== undefined) charge.budgets?.take(budgets, result, changed);
+    verdicts[position++] = toVerdict(charge, wait, result, budgets);
   }
   return { verdicts, changed };
 }
@@ -249,8 +262,8 @@ function count(
 /** Adds the notices of the refusing limits and budgets to `changed`, after the adoption of their periods. */
 function reportRefusals(parts: readonly Part[], changed: Change[]): void {
   for (const part of parts) {
-    const { charge, amount, wait } = part;
-    charge.budgets?.reportRefusal(changed);
+    const { charge, amount, wait, budgets } = part;
+    if (budgets !== undefined) charge.budgets?.reportRefusal(budgets, changed);
     if (wait === 0 || !charge.isEnforced || amount === undefined) continue;
     const notices = charge.meter.reportRefusal?.(part, amount);
     if (notices !== undefined) changed.push(notices);
@@ -280,6 +293,7 @@ function toVerdict(
   { meter, isEnforced, block, budgets }: Charge,
   retryAfterMs: number | undefined,
   event: EventResult | undefined,
+  decision?: BudgetDecision,
 ): Verdict {
   const verdict: Draft<Verdict> = {
     isExceeded: retryAfterMs !== 0,
@@ -301,7 +315,7 @@ function toVerdict(
     verdict.blockedUntil = block.until;
     verdict.resetAt &&= Math.max(verdict.resetAt, block.until);
   }
-  budgets?.describe(verdict);
+  budgets?.describe(verdict, decision);
   return verdict;
 }
 
