@@ -20,9 +20,12 @@ export function describeBudget(budget: BudgetVerdict): ResponseBody<"CallBudget"
 }
 
 /** Like {@link describeBudget}, as a JSON field that starts with a comma. */
-export function budgetField(budget: BudgetVerdict | undefined): string {
+export function budgetField(
+  budget: BudgetVerdict | undefined,
+  field: "budget" | "totalBudget" = "budget",
+): string {
   if (budget === undefined) return "";
   const { name, isExceeded, max, used, held } = budget;
   const amounts = `"max":${formatValue(max)},"used":${formatValue(used)},"held":${formatValue(held)}`;
-  return `,"budget":{"name":${printString(name)},"allowed":${!isExceeded},${amounts},"remaining":${formatValue(remainingInBudget(budget))}}`;
+  return `,"${field}":{"name":${printString(name)},"allowed":${!isExceeded},${amounts},"remaining":${formatValue(remainingInBudget(budget))}}`;
 }

@@ -47,6 +47,9 @@ const verdict = z.object({
     .describe("The subject that was counted, if the policy has replaced the address")
     .optional(),
   ...usage.shape,
+  totalBudget: budgetOfCall.describe(
+    "The budget `total`. Absent if the subject has none, or if it is `budget`",
+  ),
   retryAfterMs: whole
     .nullable()
     .describe(

@@ -18,6 +18,16 @@ async function start(policy: object = {}): Promise<BudgetBench> {
   return api;
 }
 
+it("a result has totalBudget only beside another budget", async () => {
+  const api = await start();
+  await api.budget("total", 60);
+  expect(await api.spend("k1", 10)).toMatchObject({
+    budget: { name: "key=k1", remaining: 20 },
+    totalBudget: { name: "total", allowed: true, max: 60, used: 10, held: 0, remaining: 50 },
+  });
+  expect(await api.spend("k2", 10)).not.toHaveProperty("totalBudget");
+});
+
 describe("remaining", () => {
   it("is the budget's rest if that is less than the quota's, and limit and used describe the quota", async () => {
     const api = await start();

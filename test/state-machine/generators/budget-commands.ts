@@ -276,7 +276,7 @@ export function* withBudgets(
   const drawer = new BudgetDrawer(prng, HOUR_MS);
   let isFirst = true;
   for (const entry of history) {
-    if (entry.format !== 12) {
+    if ((entry.format ?? 1) < 12) {
       yield entry;
       continue;
     }

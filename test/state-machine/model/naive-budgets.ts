@@ -47,7 +47,10 @@ export const RARE_BUDGET_CASES = [
   "notices of a budget repeated after a change",
 ] as const;
 
-export type BudgetCase = (typeof BUDGET_CASES | typeof RARE_BUDGET_CASES)[number];
+/** These rules need payload format 13. */
+export const LABEL_CASES = ["total budgets reported beside a tighter one"] as const;
+
+export type BudgetCase = (typeof BUDGET_CASES | typeof RARE_BUDGET_CASES | typeof LABEL_CASES)[number];
 
 const TOTAL = "total";
 
@@ -309,13 +312,22 @@ export class MetBudgets {
     return { ...verdict, budget, isExceeded: true, isEnforced: true, retryAfterMs };
   }
 
+  describeTotal(): BudgetVerdict | undefined {
+    const total = this.#met.find(({ name }) => name === TOTAL);
+    return total && this.#describeBudget(total);
+  }
+
   #describeTightest(): BudgetVerdict | undefined {
     const isExceeded = this.exceeded.length > 0;
     const [tightest] = (isExceeded ? this.exceeded : this.#met).toSorted((a, b) =>
       Number(findLeft(this.#amounts, a) - findLeft(this.#amounts, b)),
     );
-    if (tightest === undefined) return undefined;
-    const { name, max } = tightest;
+    return tightest && this.#describeBudget(tightest);
+  }
+
+  #describeBudget(budget: NamedBudget): BudgetVerdict {
+    const { name, max } = budget;
+    const isExceeded = this.exceeded.includes(budget);
     const { used, held } = addUp(this.#amounts, name);
     return { name, max, used: clamped(used), held: clamped(held), isExceeded };
   }

@@ -296,6 +296,8 @@ export class NaiveLimiter {
   hasBillingRecord = false;
   /** Whether the rules of payload format 12 apply. */
   hasFewerGuesses = false;
+  /** Whether the rules of payload format 13 apply. */
+  hasTightCaps = false;
   readonly #assignments = new NaiveAssignments({
     plans: this.plans,
     policies: this.policies,
@@ -1245,7 +1247,15 @@ export class NaiveLimiter {
 
   /** Adds the budget to the verdict of a call that counts nothing. */
   #withBudget(charge: Charge, verdict: Verdict): Verdict {
-    return this.#meetBudgets(charge, false)?.describe(verdict, 0n, false) ?? verdict;
+    const met = this.#meetBudgets(charge, false);
+    return this.#withTotal(met?.describe(verdict, 0n, false) ?? verdict, met);
+  }
+
+  #withTotal(verdict: Verdict, met: MetBudgets | undefined): Verdict {
+    const totalBudget = this.hasTightCaps ? met?.describeTotal() : undefined;
+    if (totalBudget === undefined || verdict.budget?.name === totalBudget.name) return verdict;
+    this.#note("total budgets reported beside a tighter one");
+    return { ...verdict, totalBudget };
   }
 
   #repeat(charge: Charge, hold: Expiry | undefined): Verdict {
@@ -1345,7 +1355,7 @@ export class NaiveLimiter {
         ...(isAllowed && "event" in step && { event: step.event }),
       };
       const mayWait = limit.at === undefined && (charge.id?.state !== "held" || check.hold !== undefined);
-      return met?.describe(verdict, limit.cost, mayWait) ?? verdict;
+      return this.#withTotal(met?.describe(verdict, limit.cost, mayWait) ?? verdict, met);
     });
     for (const key of created) {
       const counter = this.#counter(key);

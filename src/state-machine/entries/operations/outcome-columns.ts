@@ -97,6 +97,7 @@ const HAS_ENCODED = 524_288;
 const IS_DISTINCT = 1_048_576;
 const IS_PEAK = 2_097_152;
 const HAS_BUDGET = 4_194_304;
+const HAS_TOTAL_BUDGET = 8_388_608;
 
 function flagIfSet(field: unknown, flag: number): number {
   return field === undefined ? 0 : flag;
@@ -190,7 +191,7 @@ class Packer {
       this.#number(verdict.resetAt ?? -1);
       this.#number(verdict.retryAfterMs ?? -1);
       this.#string(verdict.counter ?? "");
-      const { extra, slot, blockedUntil, held, event, measure, budget } = verdict;
+      const { extra, slot, blockedUntil, held, event, measure, budget, totalBudget } = verdict;
       this.#number(
         flagIfSet(extra, HAS_AMOUNT) |
           flagIfSet(slot, HAS_HOLD) |
@@ -198,6 +199,7 @@ class Packer {
           flagIfSet(held, HAS_HELD) |
           flagIfSet(event, HAS_EVENT) |
           flagIfSet(budget, HAS_BUDGET) |
+          flagIfSet(totalBudget, HAS_TOTAL_BUDGET) |
           flagIfSet(measure, measure === "peak" ? IS_PEAK : IS_DISTINCT),
       );
       if (extra !== undefined) this.#int64(extra);
@@ -207,6 +209,7 @@ class Packer {
       }
       if (blockedUntil !== undefined) this.#number(blockedUntil);
       if (budget !== undefined) this.#budget(budget);
+      if (totalBudget !== undefined) this.#budget(totalBudget);
       this.#heldAndEvent(verdict);
     }
   }
@@ -381,6 +384,7 @@ class Unpacker {
     if ((flags & IS_DISTINCT) !== 0) verdict.measure = "distinct";
     if ((flags & IS_PEAK) !== 0) verdict.measure = "peak";
     if ((flags & HAS_BUDGET) !== 0) verdict.budget = this.#budget();
+    if ((flags & HAS_TOTAL_BUDGET) !== 0) verdict.totalBudget = this.#budget();
     return this.#withHeldAndEvent<Verdict>(verdict, flags);
   }
 

@@ -91,7 +91,7 @@ export class CallBudgets {
   }
 
   /**
-   * Adds the budget with the least left. A budget refuses even if the quota is not enforced.
+   * Adds the budget with the least left, and `total`. A budget refuses even if the quota is not enforced.
    * @param decision - undefined for a call that counts nothing, such as a repeat.
    */
   describe(verdict: Draft<Verdict>, decision: BudgetDecision | undefined): void {
@@ -99,6 +99,9 @@ export class CallBudgets {
     const met = decision?.met ?? this.#meetAsStored();
     const budget = describeLeast(exceeded ?? met, exceeded !== undefined);
     if (budget !== undefined) verdict.budget = budget;
+    const total = met.find((one) => one.budget.name === TOTAL_BUDGET);
+    if (total !== undefined && budget?.name !== TOTAL_BUDGET && this.#view.behavior.reportsTotalBudget)
+      verdict.totalBudget = describeLeast([total], exceeded?.includes(total) === true);
     if (exceeded === undefined) return;
     const own = decision?.staysInPeriod ? undefined : this.#waitMs(exceeded);
     const other = isRefusal(verdict) ? verdict.retryAfterMs : 0;

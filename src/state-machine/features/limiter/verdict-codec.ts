@@ -1,7 +1,7 @@
 /**
  * The encoding of a verdict. Absent fields are null.
  *
- *     [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?, held?, event?, extra?, [slot, until]?, blockedUntil?, measure?, budget?]
+ *     [isExceeded, isEnforced, capacity, used, windowMs?, resetAt?, retryAfterMs?, counter?, held?, event?, extra?, [slot, until]?, blockedUntil?, measure?, budget?, totalBudget?]
  *     budget  [name, max, used, held, isExceeded]
  */
 
@@ -42,6 +42,7 @@ export function writeVerdict(out: WireWriter, verdict: Verdict): void {
     verdict.blockedUntil,
     verdict.measure && MEASURES.indexOf(verdict.measure),
     verdict.budget && BUDGET.encode(verdict.budget),
+    verdict.totalBudget && BUDGET.encode(verdict.totalBudget),
   ]);
 }
 
@@ -62,6 +63,7 @@ export function decodeVerdict(value: unknown): Verdict {
     blockedUntil,
     measure,
     budget,
+    totalBudget,
   ] = wire.decodeArray(value);
   const [id, until] = decodeOptional(slot, wire.decodeArray) ?? [];
   return {
@@ -80,5 +82,6 @@ export function decodeVerdict(value: unknown): Verdict {
     ...(wire.isSet(blockedUntil) && { blockedUntil: wire.decodeCount(blockedUntil) }),
     ...(wire.isSet(measure) && { measure: decodeChoice(measure, MEASURES) }),
     ...(wire.isSet(budget) && { budget: BUDGET.decode(budget) }),
+    ...(wire.isSet(totalBudget) && { totalBudget: BUDGET.decode(totalBudget) }),
   };
 }

@@ -38,6 +38,15 @@ describe("a check with labels", () => {
     expect(availableAmount(node.spend(10n, OTHER_KEY))).toBe(980n);
   });
 
+  it("reports the budget total beside a tighter one, but never twice", () => {
+    const node = new BudgetNode({ total: 60n, "key=k1": 30n });
+    const total = { name: "total", max: 60n, used: 10n, held: 0n, isExceeded: false };
+    expect(node.spend(10n)).toMatchObject({ budget: { name: "key=k1" }, totalBudget: total });
+    expect(node.spend(21n)).toMatchObject({ budget: { isExceeded: true }, totalBudget: total });
+    expect(node.spend(51n).totalBudget).toEqual({ ...total, isExceeded: true });
+    expect(node.spend(1n, OTHER_KEY)).not.toHaveProperty("totalBudget");
+  });
+
   it("has no time to retry if it exceeds a whole budget, or has its own timestamp", () => {
     const node = new BudgetNode({ "key=k1": 30n, "project=web": 40n });
     node.spend(35n, OTHER_KEY);

@@ -115,7 +115,7 @@ it("labels convert to an object and back", async () => {
   await fc.assert(property, SEEDED);
 });
 
-it("a verdict's budget survives both encodings of outcomes, and a resize's budget reaches the front end", async () => {
+it("a verdict's budgets survive both encodings of outcomes, and a resize's budget reaches the front end", async () => {
   const anyBudget = fc.record(
     {
       name: anyBudgetName,
@@ -136,7 +136,8 @@ it("a verdict's budget survives both encodings of outcomes, and a resize's budge
       retryAfterMs: 0,
       counter: "c",
     };
-    const verdicts = [{ ...quota, isExceeded: false, isEnforced: true, budget: met }];
+    const totalBudget = { ...met, name: "total", used: 3n };
+    const verdicts = [{ ...quota, isExceeded: false, isEnforced: true, budget: met, totalBudget }];
     const done: Outcome = { kind: "done", results: [], verdicts, time: 1, replayed: false };
     const limit = { value: 1n, budget: met };
     const refused: Outcome = {

@@ -28,7 +28,7 @@ import { applyBoth } from "../../model/apply-both.ts";
 import { auditBudgets } from "../../model/budget-audit.ts";
 import { storedOrder } from "../../model/expiry-order.ts";
 import { withWorkLimits } from "../../model/expiry-trace.ts";
-import { BUDGET_CASES, RARE_BUDGET_CASES } from "../../model/naive-budgets.ts";
+import { BUDGET_CASES, LABEL_CASES, RARE_BUDGET_CASES } from "../../model/naive-budgets.ts";
 import { DROP_CASES, RARE_DROP_CASES } from "../../model/naive-drops.ts";
 import { ERASURE_CASES } from "../../model/naive-erasure.ts";
 import {
@@ -155,6 +155,12 @@ function expectAgreement(
   expect(new Map(counters)).toEqual(
     new Map([...model.counters].map(([key, { value, expiry }]) => [key, [value, expiry]])),
   );
+}
+
+/** Applies the later entries of a history in cluster version 14. A third of the seeds have that version from the start. */
+function endingInVersion14(makeHistory: typeof budgetHistory): typeof budgetHistory {
+  return (seed, entries) =>
+    makeHistory(seed, entries).map((entry, at) => (at < (seed % 3) * 8 ? entry : { ...entry, format: 13 }));
 }
 
 describe("the limiter", () => {
@@ -356,6 +362,16 @@ describe("the limiter", () => {
       expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, budgetHistory);
     expect(
       [...BUDGET_CASES, ...RARE_BUDGET_CASES, "events dropped"].filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("matches the reference model with labels and budgets, in logs that continue in version 14", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(16, 200); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, endingInVersion14(budgetHistory));
+    expect(
+      LABEL_CASES.filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });
