@@ -59,7 +59,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     tests: [
       "state-machine/features/billing/*",
       "api/journeys/*",
-      "sim/*",
+      "sim/tests/*",
       "fuzz/*",
       "store/differential*",
       "e2e/limits",
@@ -77,8 +77,8 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     commands: chaos("rolling-restart"),
   },
   "src/main.ts": { tests: PACKAGES },
-  "src/node": { tests: ["sim/*", "e2e/*"], commands: MORE_CHAOS },
-  "src/raft": { tests: ["sim/*", "node/*", ...UPGRADES], commands: [...MORE_SEEDS, ...MORE_CHAOS] },
+  "src/node": { tests: ["sim/tests/*", "e2e/*"], commands: MORE_CHAOS },
+  "src/raft": { tests: ["sim/tests/*", "node/*", ...UPGRADES], commands: [...MORE_SEEDS, ...MORE_CHAOS] },
   "src/redis": {
     tests: [
       "e2e/small-values",
@@ -105,7 +105,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     tests: [
       "state-machine/features/billing/*",
       "api/journeys/*",
-      "sim/*",
+      "sim/tests/*",
       API,
       "repo/examples/llm-gateway",
       "e2e/limits",

@@ -20,7 +20,7 @@ export const EXAMPLE: Job = "npm run example";
 export const FUZZ: Job = "npm run fuzz -- --seed $TEST_SEED --inputs 50000";
 export const CONTAINERS: Job = "npm run containers";
 
-/** test/sim/coverage.long.test.ts runs seeds 1 to 250. */
+/** test/sim/tests/coverage.long.test.ts runs seeds 1 to 250. */
 export const MORE_SEEDS: readonly Job[] = [301, 351, 401, 451].map(
   (from) => `npm run sim -- --from ${from} --seeds 50`,
 );

@@ -10,7 +10,7 @@ it("a cluster on disks slower than an election timeout elects a new leader and s
   const machines = await Machines.start();
   try {
     const [outage] = await realOutages(machines, SYNC_MS, 1);
-    // test/sim/failover.long.test.ts limits the duration of the outage, in virtual time.
+    // test/sim/tests/failover.long.test.ts limits the duration of the outage, in virtual time.
     expect(outage?.terms).toBeGreaterThanOrEqual(1);
   } finally {
     await machines.scenarioCluster.stop();

@@ -8,8 +8,8 @@
 
 import { parseArgs } from "node:util";
 import { InvariantViolation } from "../../src/base/index.ts";
-import { Violation } from "../sim/violation.ts";
-import { simulate } from "../sim/world.ts";
+import { Violation } from "../sim/engine/violation.ts";
+import { simulate } from "../sim/engine/world.ts";
 import { isDeclared } from "./catalogue.ts";
 import { startCpuWatchdog } from "./cpu-watchdog.ts";
 

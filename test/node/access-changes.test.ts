@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { AccessChanges } from "../../src/node/decide/access-changes.ts";
 import { type Entry, type EntryBody, index } from "../../src/raft/index.ts";
-import { command, entry, PLAIN, payload } from "../sim/fakes.ts";
+import { command, entry, PLAIN, payload } from "../sim/tests/checkers/fakes.ts";
 import { setting } from "../state-machine/generators/commands.ts";
 
 const ADD = payload([command(PLAIN)]);

@@ -1,4 +1,4 @@
-/** How a node acts on its health verdict. test/sim/slow-nodes.slow.test.ts covers the verdict and the handover. */
+/** How a node acts on its health verdict. test/sim/tests/slow-nodes.slow.test.ts covers the verdict and the handover. */
 
 import { describe, expect, it } from "vitest";
 import { describeSlowParts, HEALTH_PARTS, SICK } from "../../src/base/index.ts";

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { defined } from "../../src/base/index.ts";
 import type { Command } from "../../src/state-machine/index.ts";
 import type { Query } from "../../src/store/index.ts";
-import { command, entry, payload } from "../sim/fakes.ts";
+import { command, entry, payload } from "../sim/tests/checkers/fakes.ts";
 import { setting } from "../state-machine/generators/commands.ts";
 import { add, type Member, ReducerCluster } from "./cluster.ts";
 

@@ -17,9 +17,9 @@ import {
   type Operation,
   packOutcomes,
 } from "../../src/state-machine/index.ts";
-import { EventQueue } from "../sim/event-queue.ts";
-import { decodeResults, encodeCalls, runRound } from "../sim/script-engine.ts";
-import type { RedisCall } from "../sim/script-programs.ts";
+import { EventQueue } from "../sim/engine/event-queue.ts";
+import { decodeResults, encodeCalls, runRound } from "../sim/engine/script-engine.ts";
+import type { RedisCall } from "../sim/workloads/script-programs.ts";
 import { MemoryTable } from "../state-machine/kits/memory-table.ts";
 
 const START_MS = 1_800_000_000_000;

@@ -3,7 +3,7 @@ import { defined } from "../../src/base/index.ts";
 import type { BundleResult } from "../../src/node/service/index.ts";
 import { term } from "../../src/raft/index.ts";
 import { LIMITS } from "../../src/state-machine/index.ts";
-import type { RedisCall } from "../sim/script-programs.ts";
+import type { RedisCall } from "../sim/workloads/script-programs.ts";
 import { type JobOptions, ScriptRig, type Sent, SLOW_MS } from "./script-rig.ts";
 
 let rig: ScriptRig;

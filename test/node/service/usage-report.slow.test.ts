@@ -13,7 +13,7 @@ import {
 } from "../../../src/state-machine/index.ts";
 import type { Query, QueryAnswer } from "../../../src/store/index.ts";
 import { BILLED, InvoicesHold } from "../../sim/checkers/invoices-hold.ts";
-import { type InvoiceRun, runInvoiceJob } from "../../sim/invoice-job.ts";
+import { type InvoiceRun, runInvoiceJob } from "../../sim/workloads/invoice-job.ts";
 import { apply as applyTo, set } from "../../state-machine/generators/commands.ts";
 import {
   check,

@@ -106,7 +106,7 @@ describe("the CI jobs for changed files", () => {
   });
 
   it("include a changed long test, and all long tests in the folder of a changed test helper", () => {
-    const long = "test/sim/coverage.long.test.ts";
+    const long = "test/sim/tests/coverage.long.test.ts";
     expect(findAffectedJobs([long, "test/sim/any.test.ts", "LICENSE"])).toEqual([long]);
     expect(findAffectedJobs(["test/repo/docs/scene.ts"])).toContain("test/repo/docs/runbook.long.test.ts");
   });

@@ -3,9 +3,9 @@
  * logs are equal. A later entry may differ, and the leader would count it as replicated.
  */
 
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 
 export function acceptancesAgree(): Partial<Observer> {
   /** The leader of each term. Its log only grows, so a late answer can be compared with it too. */

@@ -8,8 +8,8 @@ import { isDeepStrictEqual } from "node:util";
 import type { ReadResult, WriteResult } from "../../../src/node/service/index.ts";
 import type { HoldsPage } from "../../../src/state-machine/index.ts";
 import type { Query } from "../../../src/store/index.ts";
-import type { Observer } from "../observer.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import { Violation } from "../engine/violation.ts";
 import { type Execution, type Reference, sameOutcome, splitUsage, textOf } from "./reference.ts";
 
 export const JOINED_EVENTS = ["usage events that shared a list"] as const;

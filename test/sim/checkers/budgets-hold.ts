@@ -13,7 +13,7 @@ import {
   type Payload,
   type Verdict,
 } from "../../../src/state-machine/index.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../engine/violation.ts";
 import type { Execution } from "./reference.ts";
 
 export const BUDGET_EVENTS = ["checks that filled a budget", "resizes within a budget"] as const;

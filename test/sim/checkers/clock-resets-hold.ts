@@ -8,11 +8,11 @@ import { applyPayload, type Limits, type Payload } from "../../../src/state-mach
 import { LIMIT_STATES } from "../../../src/state-machine/storage/working-set/limit-state-rows.ts";
 import { decodeValid } from "../../state-machine/generators/commands.ts";
 import { MemoryTable } from "../../state-machine/kits/memory-table.ts";
-import type { Coverage } from "../coverage.ts";
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import type { Views } from "../views.ts";
-import { Violation } from "../violation.ts";
+import type { Coverage } from "../engine/coverage.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import type { Views } from "../engine/views.ts";
+import { Violation } from "../engine/violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 
 /** Longer than any run, so that the time that passes between readings and entries does not matter, ms. */

@@ -3,9 +3,9 @@
  * adds new entries to the committed log.
  */
 
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 
 export function committedStays(log: CommittedLog): Partial<Observer> {

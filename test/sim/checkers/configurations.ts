@@ -4,7 +4,7 @@
  */
 
 import type { Configuration, Member, NodeId } from "../../../src/raft/index.ts";
-import type { LogImage } from "../log-image.ts";
+import type { LogImage } from "../engine/log-image.ts";
 
 export interface ConfigurationAt {
   /** The index in the log. That of the base may lie before the base. */

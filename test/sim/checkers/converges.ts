@@ -3,8 +3,8 @@
  * change, and converges.
  */
 
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 
 /**

@@ -7,8 +7,8 @@ import { defined } from "../../../src/base/index.ts";
 import type { Limits } from "../../../src/state-machine/index.ts";
 import { decodeValid } from "../../state-machine/generators/commands.ts";
 import { type Bare, type BillingCase, bare, NaiveModel } from "../../state-machine/model/naive-model.ts";
-import type { Observer } from "../observer.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import { Violation } from "../engine/violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import { canonicalText, type Reference } from "./reference.ts";
 

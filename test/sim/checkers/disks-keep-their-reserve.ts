@@ -4,9 +4,9 @@
  */
 
 import { decodePayload, type Operation } from "../../../src/state-machine/index.ts";
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 
 const INVARIANT = "disks keep their reserve";
 

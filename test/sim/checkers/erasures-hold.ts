@@ -6,7 +6,7 @@
 import type { MemoryTable } from "../../state-machine/kits/memory-table.ts";
 import { searchAfterBacklog } from "../../state-machine/kits/running-steps.ts";
 import type { ErasedPeriod } from "../../state-machine/model/naive-erasure.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../engine/violation.ts";
 import { BILLED, type Invoice } from "./invoices-hold.ts";
 import type { Execution } from "./reference.ts";
 

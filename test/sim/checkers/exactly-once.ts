@@ -5,7 +5,7 @@
  */
 
 import { type Command, isRefusal, type Limits, type Outcome } from "../../../src/state-machine/index.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../engine/violation.ts";
 import { timeAfterReset, type Watcher } from "./reference.ts";
 
 interface Told {

@@ -5,12 +5,12 @@
 
 import { type Configuration, majority, type NodeId } from "../../../src/raft/index.ts";
 import { decodePayload } from "../../../src/state-machine/index.ts";
-import type { Observer } from "../observer.ts";
-import type { Profile } from "../profile.ts";
-import type { SimNode } from "../sim-node.ts";
-import type { Views } from "../views.ts";
-import { Violation } from "../violation.ts";
-import { START_MS } from "../wall-clock.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { Profile } from "../engine/profile.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import type { Views } from "../engine/views.ts";
+import { Violation } from "../engine/violation.ts";
+import { START_MS } from "../engine/wall-clock.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import type { Reference } from "./reference.ts";
 

@@ -4,10 +4,10 @@
  * write with an unknown outcome may take effect late.
  */
 
-import type { Observer } from "../observer.ts";
-import { pipelinedNumber } from "../pipelines.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
+import { pipelinedNumber } from "../workloads/pipelines.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import type { Reference } from "./reference.ts";
 

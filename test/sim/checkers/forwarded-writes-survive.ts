@@ -8,9 +8,9 @@
 import type { Prng } from "../../../src/base/index.ts";
 import type { NodeSettings } from "../../../src/node/index.ts";
 import type { BundleResult } from "../../../src/node/service/index.ts";
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 
 const INVARIANT = "I20 forwarded writes survive";
 

@@ -2,9 +2,9 @@
 
 import type { Effects, Forward, NodeSettings } from "../../../src/node/index.ts";
 import { readTags } from "../../../src/state-machine/index.ts";
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 
 interface Sender {
   /** The bundles in flight, by sequence number. */

@@ -17,10 +17,10 @@ import { checkWitness } from "../../../chaos/checkers/witness.ts";
 import type { Call, HistoryOperation } from "../../../chaos/index.ts";
 import type { ReadResult, WriteResult } from "../../../src/node/service/index.ts";
 import type { Command } from "../../../src/state-machine/index.ts";
-import type { Attempt } from "../hooks.ts";
-import type { Observer } from "../observer.ts";
-import { Violation } from "../violation.ts";
-import { isPlain } from "../workload.ts";
+import type { Attempt } from "../engine/hooks.ts";
+import type { Observer } from "../engine/observer.ts";
+import { Violation } from "../engine/violation.ts";
+import { isPlain } from "../workloads/workload.ts";
 
 type Open = { -readonly [K in keyof Call]: Call[K] };
 type Outcome = Call["outcome"];

@@ -14,7 +14,7 @@ import {
 } from "../../../src/state-machine/index.ts";
 import type { NaiveLimiter } from "../../state-machine/model/naive-limiter.ts";
 import type { NaivePeriod } from "../../state-machine/model/naive-periods.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../engine/violation.ts";
 import type { Execution } from "./reference.ts";
 
 export const INVOICE_EVENTS = [

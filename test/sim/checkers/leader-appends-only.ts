@@ -1,7 +1,7 @@
 /** I4: a leader never drops or replaces an entry of its log (§5.3, leader append-only). */
 
-import type { Observer } from "../observer.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import { Violation } from "../engine/violation.ts";
 
 export function leaderAppendsOnly(): Partial<Observer> {
   return {

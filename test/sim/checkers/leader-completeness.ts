@@ -1,8 +1,8 @@
 /** I6: a new leader has every entry committed in earlier terms on its disk (§5.4.3, leader completeness). */
 
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 
 export function leaderCompleteness(log: CommittedLog): Partial<Observer> {

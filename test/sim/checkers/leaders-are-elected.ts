@@ -5,9 +5,9 @@
  */
 
 import type { Member } from "../../../src/raft/index.ts";
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 import { configurationIn, configurationsOf, hasQuorum, names } from "./configurations.ts";
 
 export function leadersAreElected(): Partial<Observer> {

@@ -9,8 +9,8 @@
  */
 
 import type { NodeId } from "../../../src/raft/index.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 
 export interface Trial {
   /** The voters. */

@@ -3,10 +3,10 @@
  * successor, in the turn in which it learns of the commit (§6; T39).
  */
 
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import type { Views } from "../views.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import type { Views } from "../engine/views.ts";
+import { Violation } from "../engine/violation.ts";
 
 export function leaversStepDown(views: Views): Partial<Observer> {
   const leading = new Set<SimNode>();

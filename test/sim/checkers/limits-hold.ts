@@ -31,7 +31,7 @@ import { type Bare, bare, NaiveModel } from "../../state-machine/model/naive-mod
 import { PERIOD_CASES } from "../../state-machine/model/naive-periods.ts";
 import { PLAN_CASES } from "../../state-machine/model/naive-plans.ts";
 import { PlanAudit } from "../../state-machine/model/plan-audit.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../engine/violation.ts";
 import { canonicalText, type Execution, timeAfterReset } from "./reference.ts";
 
 /** The rules for events that a few seconds of a cluster reach. */

@@ -4,9 +4,9 @@
  * began has a lower position.
  */
 
-import type { Attempt } from "../hooks.ts";
-import type { Observer } from "../observer.ts";
-import { Violation } from "../violation.ts";
+import type { Attempt } from "../engine/hooks.ts";
+import type { Observer } from "../engine/observer.ts";
+import { Violation } from "../engine/violation.ts";
 
 export function linearizable(): Partial<Observer> {
   /** The highest index in any answer so far. */

@@ -1,9 +1,9 @@
 /** I11: every message claims only what its sender's disk already has (P2 to P5). */
 
 import type { Message } from "../../../src/raft/index.ts";
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 
 export function messagesAreDurable(): Partial<Observer> {
   return {

@@ -1,8 +1,8 @@
 /** I18: a process whose disk has failed neither sends nor answers anything, and does not flush again. */
 
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 
 export function nothingAfterAFailure(): Partial<Observer> {
   /** The number of the start of each process whose disk has failed. */

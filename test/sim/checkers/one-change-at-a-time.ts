@@ -7,9 +7,9 @@
  */
 
 import { type Configuration, isNoConfiguration, type SnapshotMeta } from "../../../src/raft/index.ts";
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 import { configurationIn, shareQuorums } from "./configurations.ts";
 

@@ -1,7 +1,7 @@
 /** I1: each term has at most one leader (§5.2, election safety). */
 
-import type { Observer } from "../observer.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import { Violation } from "../engine/violation.ts";
 
 export function oneLeaderPerTerm(): Partial<Observer> {
   const leaders = new Map<number, string>();

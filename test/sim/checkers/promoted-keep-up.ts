@@ -3,10 +3,10 @@
  * timeout ago. A voter that still has to catch up would delay every commit.
  */
 
-import type { Observer } from "../observer.ts";
-import type { Timing } from "../profile.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { Timing } from "../engine/profile.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 import { configurationIn } from "./configurations.ts";
 
 interface Step {

@@ -4,10 +4,10 @@
  */
 
 import { entryBytes, type NodeId, type RaftSettings } from "../../../src/raft/index.ts";
-import type { Observer } from "../observer.ts";
-import type { Profile } from "../profile.ts";
-import { BUNDLE_COMMANDS_MAX, type SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { Profile } from "../engine/profile.ts";
+import { BUNDLE_COMMANDS_MAX, type SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 import type { CommittedLog } from "./committed-log.ts";
 
 /** The maximum size of a command. */

@@ -8,10 +8,10 @@
  */
 
 import type { Configuration, Message, NodeId } from "../../../src/raft/index.ts";
-import type { Attempt } from "../hooks.ts";
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Attempt } from "../engine/hooks.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 import { configurationIn, configurationsOf, hasQuorum } from "./configurations.ts";
 
 /** What one process has received, as a leader and as a follower. */

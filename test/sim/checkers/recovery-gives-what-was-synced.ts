@@ -6,9 +6,9 @@
 
 import { isDeepStrictEqual } from "node:util";
 import type { LogWrite } from "../../../src/raft/index.ts";
-import type { LogFound } from "../log-bytes.ts";
-import type { LogImage } from "../log-image.ts";
-import { Violation } from "../violation.ts";
+import type { LogFound } from "../engine/log-bytes.ts";
+import type { LogImage } from "../engine/log-image.ts";
+import { Violation } from "../engine/violation.ts";
 
 /** @param onItsWay the batch in flight, which was not acknowledged. @throws {Violation} */
 export function checkFound(found: LogImage, synced: LogImage, onItsWay: readonly LogWrite[]): void {

@@ -22,8 +22,8 @@ import { checkingCredits } from "../../state-machine/model/credit-invariants.ts"
 import { applyTraced, type ExpiryTrace, type TracedPayload } from "../../state-machine/model/expiry-trace.ts";
 import { isLimiterOperation } from "../../state-machine/model/naive-limiter.ts";
 import { isSmallChange } from "../../state-machine/model/naive-small.ts";
-import { SEATS } from "../billing.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../engine/violation.ts";
+import { SEATS } from "../workloads/billing.ts";
 import type { CommittedLog } from "./committed-log.ts";
 
 /** One command of the committed log and its outcome. */

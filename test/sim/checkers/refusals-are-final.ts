@@ -7,8 +7,8 @@ import {
   type Limits,
   type Outcome,
 } from "../../../src/state-machine/index.ts";
-import type { Observer } from "../observer.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import { Violation } from "../engine/violation.ts";
 import { nameOf } from "./exactly-once.ts";
 import type { Reference } from "./reference.ts";
 

@@ -5,8 +5,8 @@
  */
 
 import type { Command, Outcome } from "../../../src/state-machine/index.ts";
-import type { Observer } from "../observer.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import { Violation } from "../engine/violation.ts";
 import { type Reference, splitUsage, textOf } from "./reference.ts";
 
 interface Tally {

@@ -5,8 +5,8 @@
  */
 
 import type { Configuration } from "../../../src/raft/index.ts";
-import type { Observer } from "../observer.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import { Violation } from "../engine/violation.ts";
 import { configurationIn, hasRemoved, memberOf } from "./configurations.ts";
 
 export function removedStayRemoved(): Partial<Observer> {

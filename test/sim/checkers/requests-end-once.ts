@@ -3,11 +3,11 @@
  * only if their process dies.
  */
 
-import type { Attempt } from "../hooks.ts";
-import type { Observer } from "../observer.ts";
-import type { Profile } from "../profile.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Attempt } from "../engine/hooks.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { Profile } from "../engine/profile.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 
 /** Deadlines are checked at each tick, and answers leave in the next turn. */
 const SLACK = { ticks: 2, ms: 5 } as const;

@@ -6,10 +6,10 @@
 
 import { isAccessChanged } from "../../../src/node/service/index.ts";
 import { ACCESS_SETTING, type Command, TOKEN_SETTING } from "../../../src/state-machine/index.ts";
-import type { Attempt } from "../hooks.ts";
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Attempt } from "../engine/hooks.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 import type { Reference } from "./reference.ts";
 
 export const REVOCATION_EVENTS = [

@@ -1,6 +1,6 @@
 /** I21: a seed always gives the same run, including every message and every answer. */
 
-import type { RunResult } from "../world.ts";
+import type { RunResult } from "../engine/world.ts";
 
 /** The result of a run. */
 export interface Ended {

@@ -5,9 +5,9 @@
  */
 
 import type { Change, Outcome } from "../../../src/state-machine/index.ts";
-import type { ProgramCall } from "../script-engine.ts";
-import { Denied, type RedisCall, RUN_KEY, runProgram, SCRIPT_PREFIX } from "../script-programs.ts";
-import { Violation } from "../violation.ts";
+import type { ProgramCall } from "../engine/script-engine.ts";
+import { Violation } from "../engine/violation.ts";
+import { Denied, type RedisCall, RUN_KEY, runProgram, SCRIPT_PREFIX } from "../workloads/script-programs.ts";
 import type { Execution } from "./reference.ts";
 
 type Values = Map<string, bigint>;

@@ -4,10 +4,10 @@
  */
 
 import { isScanQuery } from "../../../src/store/state/scan.ts";
-import type { Attempt } from "../hooks.ts";
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Attempt } from "../engine/hooks.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 
 export function staleReadsGoForward(): Partial<Observer> {
   const shown = new Map<SimNode, number>();

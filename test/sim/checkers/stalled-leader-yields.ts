@@ -4,10 +4,10 @@
  */
 
 import type { Message } from "../../../src/raft/index.ts";
-import type { Observer } from "../observer.ts";
-import type { Timing } from "../profile.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { Timing } from "../engine/profile.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 
 interface Moment {
   readonly atMs: number;

@@ -1,7 +1,7 @@
 /** I9: at the same index all replicas have the same state, including idempotency records and sessions. */
 
-import type { Observer } from "../observer.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import { Violation } from "../engine/violation.ts";
 import type { Reference } from "./reference.ts";
 
 export function statesAgree(reference: Reference): Partial<Observer> {

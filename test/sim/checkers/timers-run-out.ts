@@ -10,10 +10,10 @@
  */
 
 import type { Configuration, NodeId, RaftSettings } from "../../../src/raft/index.ts";
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import type { Views } from "../views.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import type { Views } from "../engine/views.ts";
+import { Violation } from "../engine/violation.ts";
 import { hasQuorum, names } from "./configurations.ts";
 
 interface Clocks {

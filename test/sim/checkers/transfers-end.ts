@@ -2,10 +2,10 @@
  * I20: a leadership transfer succeeds or fails within an election timeout, because no writes are accepted during it.
  */
 
-import type { Observer } from "../observer.ts";
-import type { Timing } from "../profile.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { Timing } from "../engine/profile.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 
 interface Begun {
   readonly atMs: number;

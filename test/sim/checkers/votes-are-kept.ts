@@ -4,9 +4,9 @@
  */
 
 import type { HardState, NodeId } from "../../../src/raft/index.ts";
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
-import { Violation } from "../violation.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
+import { Violation } from "../engine/violation.ts";
 
 export function votesAreKept(): Partial<Observer> {
   const votes = new Map<string, NodeId>();

@@ -5,9 +5,9 @@
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { FaultId } from "../faults.ts";
-import { type Profile, RUN_LENGTHS, type RunLength } from "../profile.ts";
-import { World, type WorldOptions } from "../world.ts";
+import type { FaultId } from "../engine/faults.ts";
+import { type Profile, RUN_LENGTHS, type RunLength } from "../engine/profile.ts";
+import { World, type WorldOptions } from "../engine/world.ts";
 import { calm, FEATURES } from "./features.ts";
 
 export interface Case {

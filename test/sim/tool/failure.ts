@@ -1,7 +1,7 @@
 /** Reports a seed or a case that breaks an invariant. */
 
-import type { Happened } from "../faults.ts";
-import { Narrator } from "../narrator.ts";
+import type { Happened } from "../engine/faults.ts";
+import { Narrator } from "../engine/narrator.ts";
 import { type Case, formatCase, worldOf } from "./case.ts";
 import { drawLadder } from "./ladder.ts";
 import { Recorder } from "./recorder.ts";

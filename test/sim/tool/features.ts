@@ -5,7 +5,7 @@
 
 import { NODE_SETTINGS, RAFT_SETTINGS } from "../../../src/node/index.ts";
 import { LIMITS } from "../../../src/state-machine/index.ts";
-import { INSTANT_WRITE_BACK, type Profile } from "../profile.ts";
+import { INSTANT_WRITE_BACK, type Profile } from "../engine/profile.ts";
 
 /** The values that turn a feature off. `size` marks a size rather than a fault; other faults depend on it. */
 type Off = Partial<Profile> | "size";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { term } from "../../../src/raft/index.ts";
-import { effects, fake, IDS, LEADS } from "../fakes.ts";
-import type { Observer } from "../observer.ts";
+import type { Observer } from "../engine/observer.ts";
+import { effects, fake, IDS, LEADS } from "../tests/checkers/fakes.ts";
 import { drawLadder } from "./ladder.ts";
 import { Recorder } from "./recorder.ts";
 

@@ -2,7 +2,7 @@
 
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
-import { RUN_LENGTHS, type RunLength } from "../profile.ts";
+import { RUN_LENGTHS, type RunLength } from "../engine/profile.ts";
 import { ENOUGH_SEEDS } from "./totals.ts";
 
 export const HELP: string = `Usage: npm run sim -- (--seed N | --seeds N | --minutes M | --case FILE) [options]

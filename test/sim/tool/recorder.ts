@@ -4,8 +4,8 @@
  */
 
 import type { Message } from "../../../src/raft/index.ts";
-import type { Observer } from "../observer.ts";
-import type { SimNode } from "../sim-node.ts";
+import type { Observer } from "../engine/observer.ts";
+import type { SimNode } from "../engine/sim-node.ts";
 
 export interface Step {
   /** The position among all recorded events. */

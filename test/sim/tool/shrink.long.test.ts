@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import type { FaultId } from "../faults.ts";
-import { World } from "../world.ts";
+import type { FaultId } from "../engine/faults.ts";
+import { World } from "../engine/world.ts";
 import { type Case, formatCase, parseCase, worldOf } from "./case.ts";
 import { calm, featuresOf } from "./features.ts";
 import { shrink } from "./shrink.ts";

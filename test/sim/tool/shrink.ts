@@ -4,7 +4,7 @@
  */
 
 import { defined } from "../../../src/base/index.ts";
-import type { Profile } from "../profile.ts";
+import type { Profile } from "../engine/profile.ts";
 import { type Case, worldOf } from "./case.ts";
 import { ddmin } from "./ddmin.ts";
 import { featuresOf } from "./features.ts";

@@ -1,6 +1,6 @@
 /** Adds up and prints the results of a batch of runs. */
 
-import { type Counted, Coverage } from "../coverage.ts";
+import { type Counted, Coverage } from "../engine/coverage.ts";
 import type { Done } from "./worker.ts";
 
 /**

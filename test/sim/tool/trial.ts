@@ -1,11 +1,11 @@
 /** Runs a case and returns the result instead of throwing. */
 
 import { InvariantViolation } from "../../../src/base/index.ts";
-import { OutOfTime } from "../event-queue.ts";
-import type { Happened } from "../faults.ts";
-import type { Observer } from "../observer.ts";
-import { Violation } from "../violation.ts";
-import type { RunResult } from "../world.ts";
+import { OutOfTime } from "../engine/event-queue.ts";
+import type { Happened } from "../engine/faults.ts";
+import type { Observer } from "../engine/observer.ts";
+import { Violation } from "../engine/violation.ts";
+import type { RunResult } from "../engine/world.ts";
 import { type Case, worldOf } from "./case.ts";
 
 /** A broken invariant. */

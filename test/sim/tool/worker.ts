@@ -3,7 +3,7 @@
 import { parentPort } from "node:worker_threads";
 import { defined } from "../../../src/base/index.ts";
 import { differenceOf, SAME_AGAIN } from "../checkers/same-seed-same-trace.ts";
-import type { RunResult } from "../world.ts";
+import type { RunResult } from "../engine/world.ts";
 import type { Case } from "./case.ts";
 import { type Broken, tryCase } from "./trial.ts";
 

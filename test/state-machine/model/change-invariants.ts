@@ -39,7 +39,7 @@ import { assignmentAt } from "../../../src/state-machine/storage/rules/plan-type
 import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import type { Transaction } from "../../../src/state-machine/storage/transaction/transaction.ts";
 import { LIMIT_STATES } from "../../../src/state-machine/storage/working-set/limit-state-rows.ts";
-import { Violation } from "../../sim/violation.ts";
+import { Violation } from "../../sim/engine/violation.ts";
 
 const KEPT_MS = 400 * DAY_MS;
 const FIRST_FORMAT = versionFormats(12).payload;

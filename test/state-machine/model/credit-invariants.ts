@@ -12,7 +12,7 @@ import { liveId, periodId } from "../../../src/state-machine/storage/period-rows
 import { lineageSet, readPast } from "../../../src/state-machine/storage/rules/past.ts";
 import { RULES } from "../../../src/state-machine/storage/rules/rule-rows.ts";
 import type { PolicySubject } from "../../../src/state-machine/storage/rules/types.ts";
-import { Violation } from "../../sim/violation.ts";
+import { Violation } from "../../sim/engine/violation.ts";
 
 type FullLedger = Ledger & { readonly draws: readonly Draw[] };
 

@@ -1,0 +1,29 @@
+import { expect, it } from "vitest";
+import { DROP_CASES } from "../../state-machine/model/naive-drops.ts";
+import { sized } from "../../support/cases.ts";
+import { World } from "../engine/world.ts";
+import { calm } from "../tool/features.ts";
+import { range } from "./batch.ts";
+
+/** The cluster reaches version 13 after a third of the run. */
+const PROFILE = {
+  ...{ nodes: 3, clients: 1, thinkMs: 100, delayMs: 1, diskMs: 1, faultyMs: 6_000, upgradeMs: 2_000 },
+  ...{ limiters: 1, dropsEvents: true, crashEveryMs: 1_500, transferEveryMs: 800 },
+};
+
+it("dropped events match the reference model in logs of cluster versions 12 and 13", {
+  timeout: 300_000,
+}, () => {
+  const seen = new Set<string>();
+  for (const seed of range(251, sized(253, 260))) {
+    const drawn = new World(seed, { length: "short" }).profile;
+    const world = new World(seed, { length: "short", profile: { ...calm(drawn), ...PROFILE } });
+    world.run();
+    const formats = [11, 12].filter((format) => world.modelCases.has(`entries of payload format ${format}`));
+    if (formats.length === 2) for (const name of world.modelCases) seen.add(name);
+  }
+  expect(
+    DROP_CASES.filter((name) => !seen.has(name)),
+    "never happened",
+  ).toEqual([]);
+});
