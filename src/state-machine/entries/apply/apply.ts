@@ -4,14 +4,14 @@ import { assert, INT64_MAX, INT64_MIN } from "../../../base/index.ts";
 import { expireNotices } from "../../features/books/notices.ts";
 import { loadPlainBatch } from "../../features/counters/operations/batch.ts";
 import { payDirectUsage } from "../../features/credits/direct-usage.ts";
+import { DECREMENTED_PERIOD } from "../../features/direct-writes/guards.ts";
 import { sumEarlierHolds } from "../../features/events/held-sums.ts";
 import { removeExpiredStates } from "../../features/limiter/cleanup.ts";
 import { refuseType } from "../../storage/counter-rows/small-value.ts";
-import { DECREMENTED_PERIOD } from "../../storage/transaction/direct-writes.ts";
 import { removeExpired } from "../../storage/transaction/expiry.ts";
 import { overflow, unchanged, withHeld } from "../../storage/transaction/results.ts";
 import { expireSessions, storeSessions } from "../../storage/transaction/sessions.ts";
-import { beginTransaction, refused, type Transaction } from "../../storage/transaction/transaction.ts";
+import { refused, type Transaction } from "../../storage/transaction/transaction.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { ItemOutcome, Limits, Outcome } from "../../types.ts";
 import { perform } from "../operations/all.ts";
@@ -19,6 +19,7 @@ import type { Command, DecodedPayload, InvalidItem, Item } from "../operations/c
 import { resetClock } from "../operations/reset-clock.ts";
 import { effectiveWindow, expireOutcomes, performInSession, performKeyed } from "../retries/idempotency.ts";
 import { withBackgroundWork } from "./background.ts";
+import { beginTransaction } from "./begin.ts";
 
 /**
  * Applies one log entry: advances the state machine's clocks, removes expired rows, and applies the entry's items in

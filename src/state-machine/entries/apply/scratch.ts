@@ -8,8 +8,8 @@ import { InvariantViolation } from "../../../base/index.ts";
 import { findBehavior } from "../../behavior.ts";
 import { type Change, changeDefinition } from "../../features/counters/operations/changes.ts";
 import { type ListedOperation, listedDefinition } from "../../features/counters/operations/list.ts";
+import { SCRIPTED_PERIOD } from "../../features/direct-writes/guards.ts";
 import { EXPIRY_MS_MAX } from "../../storage/encoding/fields.ts";
-import { SCRIPTED_PERIOD } from "../../storage/transaction/direct-writes.ts";
 import { type OpenCounter, OpenCounters } from "../../storage/transaction/open-counters.ts";
 import type { CounterTransaction } from "../../storage/transaction/transaction.ts";
 import { type CounterRow, NO_AMOUNTS, type Outcome, type Sum } from "../../types.ts";
@@ -63,7 +63,7 @@ export class ScratchView extends OpenCounters {
       isPeriod: () => false,
       hasDroppedEvents: () => false,
       beginPeriod: () => undefined,
-      meetBudgets: () => [],
+      refuseGrowth: () => undefined,
     };
   }
 

@@ -9,11 +9,11 @@
 
 import { defined } from "../../../base/index.ts";
 import type { PeriodKey } from "../../storage/period-rows/period-rows.ts";
-import { splitPeriodKey } from "../../storage/transaction/direct-writes.ts";
-import { estimateBounds } from "../../storage/transaction/estimated-periods.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
 import { EntryState } from "../books/entry-state.ts";
 import { estimatePeriod } from "../books/subject-periods.ts";
+import { estimateBounds } from "../direct-writes/estimated-periods.ts";
+import { splitPeriodKey } from "../direct-writes/guards.ts";
 
 /** A counter that expires needs a stored period, so that a raise of `expires` reaches it, and reports warn once it is gone. */
 export function storeNewPeriod(transaction: Transaction, key: string): void {

@@ -8,19 +8,20 @@ import { PERIODS, type PeriodKey, type PeriodRows } from "../../storage/period-r
 import type { Referral, StoredPeriod } from "../../storage/period-rows/types.ts";
 import { PLANS, type PlanRows } from "../../storage/rules/plan-rows.ts";
 import type { PolicySubject } from "../../storage/rules/types.ts";
-import {
-  type DirectWrite,
-  splitPeriodKey,
-  type WrittenCounter,
-} from "../../storage/transaction/direct-writes.ts";
-import { isStray } from "../../storage/transaction/estimated-periods.ts";
 import { NEVER } from "../../storage/transaction/expiry.ts";
 import type { OpenCounter } from "../../storage/transaction/open-counters.ts";
 import { changedTo, nextRevision } from "../../storage/transaction/results.ts";
-import type { CommandRefusal, Transaction } from "../../storage/transaction/transaction.ts";
+import type {
+  CommandRefusal,
+  DirectWrite,
+  Transaction,
+  WrittenCounter,
+} from "../../storage/transaction/transaction.ts";
 import { eventsEnd } from "../../storage/working-set/event-timers.ts";
 import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
 import type { Changed, LabelSum, Slot, SmallValue } from "../../types.ts";
+import { isStray } from "../direct-writes/estimated-periods.ts";
+import { splitPeriodKey } from "../direct-writes/guards.ts";
 import { recordEvent } from "../events/events.ts";
 import { setEventsTimer } from "./dropped-events.ts";
 import { liveState, putState } from "./limit-states.ts";

@@ -6,13 +6,11 @@ import type { HistoryView } from "../../storage/period-rows/limit-history.ts";
 import type { PeriodKey } from "../../storage/period-rows/period-rows.ts";
 import type { Referral, StoredPeriod } from "../../storage/period-rows/types.ts";
 import type { PolicySubject } from "../../storage/rules/types.ts";
-import type { DirectWrite, WrittenCounter } from "../../storage/transaction/direct-writes.ts";
-import type { BudgetView } from "../../storage/transaction/met-budgets.ts";
 import type { IdState } from "../../storage/transaction/open-counters.ts";
-import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
+import type { CommandRefusal, DirectWrite, WrittenCounter } from "../../storage/transaction/transaction.ts";
 import type { LimitState } from "../../storage/working-set/limit-state-rows.ts";
 import { OFFSET_SUFFIX } from "../../storage/working-set/limit-state-rows.ts";
-import type { CounterRow, Slot, SmallValue } from "../../types.ts";
+import type { CounterRow, LabelSum, Slot, SmallValue } from "../../types.ts";
 import type { Notice, RowWriter } from "./types.ts";
 
 export type KnownId = Pick<IdState, "isPresent" | "hold" | "event">;
@@ -29,7 +27,7 @@ export interface NewEvent extends Pick<KnownId, "hold"> {
 }
 
 /** The state at one cluster time, without the rows that have expired by then. */
-export interface LimitView extends HistoryView, Pick<BudgetView, "budgetUsage"> {
+export interface LimitView extends HistoryView {
   /** The latest revision of any counter. */
   readonly revision: number;
   readonly clockResets: number;
@@ -39,6 +37,8 @@ export interface LimitView extends HistoryView, Pick<BudgetView, "budgetUsage"> 
   /** A key that holds a small value has no counter. */
   small(key: string): SmallValue | undefined;
   id(key: string, id: string): KnownId;
+  /** The amounts of a counter that count in the budget with this name. They ignore resets and the period's other fragments. */
+  budgetUsage(key: string, name: string): LabelSum;
   /** See `CounterTransaction`. */
   refuseWrite(counter: WrittenCounter, write: DirectWrite): CommandRefusal | undefined;
   isPeriod(key: string): boolean;

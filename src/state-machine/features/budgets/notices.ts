@@ -4,8 +4,8 @@ import { greater } from "../../../base/index.ts";
 import type { Notified } from "../../storage/period-rows/budget-rows.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import type { PolicySubject } from "../../storage/rules/types.ts";
-import type { MetBudget } from "../../storage/transaction/met-budgets.ts";
 import type { Change } from "../books/view.ts";
+import type { MetBudget } from "./met-budgets.ts";
 
 export interface BudgetedPeriod {
   readonly owner: PolicySubject;

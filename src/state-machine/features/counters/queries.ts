@@ -8,10 +8,10 @@ import { findBehavior } from "../../behavior.ts";
 import { compareKeys } from "../../keys.ts";
 import type { CounterChange } from "../../storage/counter-rows/change-history.ts";
 import { SMALL_REFUSALS } from "../../storage/counter-rows/small-value.ts";
-import { refuseDirectWrite } from "../../storage/transaction/direct-writes.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { AsEntry, CounterRow, ExpiryRow, Period, SmallValue } from "../../types.ts";
 import { clampToInt64 } from "../../validate.ts";
+import { refuseDirectWrite } from "../direct-writes/guards.ts";
 
 export type CounterQuery =
   | {

@@ -4,16 +4,16 @@ import type { PeriodKey } from "../../storage/period-rows/period-rows.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import { closingTime } from "../../storage/rules/closing.ts";
 import { periodExpiry } from "../../storage/rules/past.ts";
-import { splitPeriodKey } from "../../storage/transaction/direct-writes.ts";
-import { estimateBounds } from "../../storage/transaction/estimated-periods.ts";
-import { meetBudgets } from "../../storage/transaction/met-budgets.ts";
 import type { DirectUsage } from "../../storage/transaction/open-counters.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
 import { reclaimStray, storeNewPeriod } from "../billing/new-periods.ts";
 import { Customer, LEDGER_ONLY, WITH_CLAIMS } from "../books/customer.ts";
 import { EntryState } from "../books/entry-state.ts";
 import { estimatePeriod } from "../books/subject-periods.ts";
+import { meetBudgets } from "../budgets/met-budgets.ts";
 import { findBudgetNotices } from "../budgets/notices.ts";
+import { estimateBounds } from "../direct-writes/estimated-periods.ts";
+import { splitPeriodKey } from "../direct-writes/guards.ts";
 
 export function payDirectUsage(transaction: Transaction): void {
   for (const key of transaction.writeSet.newPeriods.splice(0)) storeNewPeriod(transaction, key);

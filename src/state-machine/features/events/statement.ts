@@ -3,7 +3,6 @@
 import { defined } from "../../../base/index.ts";
 import type { Labels } from "../../labels.ts";
 import { idSetName } from "../../storage/tables/id-sets.ts";
-import { findMeasure } from "../../storage/transaction/direct-writes.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import {
   type CounterRow,
@@ -13,6 +12,7 @@ import {
   NO_AMOUNTS,
   type Sum,
 } from "../../types.ts";
+import { findMeasure } from "../direct-writes/guards.ts";
 
 export interface StatementQuery {
   readonly kind: "statement";

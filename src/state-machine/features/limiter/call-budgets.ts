@@ -4,15 +4,10 @@ import { TOTAL_BUDGET } from "../../../base/index.ts";
 import { hasName, type Labels, mergeLabels } from "../../labels.ts";
 import type { Draft } from "../../storage/encoding/wire.ts";
 import type { PolicySubject } from "../../storage/rules/types.ts";
-import {
-  describeLeast,
-  leftInBudget,
-  type MetBudget,
-  meetBudgets,
-} from "../../storage/transaction/met-budgets.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
 import type { EventResult, Verdict } from "../../types.ts";
 import type { Change, LimitView } from "../books/view.ts";
+import { describeLeast, leftInBudget, type MetBudget, meetBudgets } from "../budgets/met-budgets.ts";
 import { type BudgetedPeriod, findBudgetNotices } from "../budgets/notices.ts";
 import type { Call, CounterMeter, OpenEvent } from "./meters.ts";
 import type { Limit } from "./types.ts";

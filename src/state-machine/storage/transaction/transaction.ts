@@ -1,8 +1,6 @@
 /** The working state while one log entry is applied: its time, the totals, and the counters changed so far. */
 
-import { assert } from "../../../base/index.ts";
-import { type Behavior, findBehavior } from "../../behavior.ts";
-import type { Labels } from "../../labels.ts";
+import type { Behavior } from "../../behavior.ts";
 import type {
   Author,
   Changed,
@@ -15,19 +13,15 @@ import type {
   SessionResponse,
   SessionRow,
 } from "../../types.ts";
-import { PERIODS } from "../period-rows/period-rows.ts";
 import type { WorkingSet } from "../working-set/working-set.ts";
-import {
-  type DirectWrite,
-  findNewExpiry,
-  namesPeriod,
-  refuseDirectWrite,
-  splitPeriodKey,
-  type WrittenCounter,
-} from "./direct-writes.ts";
-import { type MetBudget, meetBudgets } from "./met-budgets.ts";
-import type { OpenCounter, OpenCounters } from "./open-counters.ts";
-import { WriteSet } from "./write-set.ts";
+import type { IdState, OpenCounter, OpenCounters } from "./open-counters.ts";
+import type { WriteSet } from "./write-set.ts";
+
+/** A change of a counter without a check of its policy. `count` is an increment, or the confirmation of a hold. */
+export type DirectWrite = "count" | "set" | "expire" | "delete";
+
+/** A count needs `exists`, and a deletion `small`. */
+export type WrittenCounter = Pick<OpenCounter, "key"> & Partial<Pick<OpenCounter, "exists" | "small">>;
 
 /** All that an operation on counters may use. Both a log entry and a script's `ScratchView` provide it. */
 export interface CounterTransaction {
@@ -43,8 +37,8 @@ export interface CounterTransaction {
   hasDroppedEvents(counter: OpenCounter): boolean;
   /** Follows an increment that has created the counter of a period, and gives it the policy's expiry. See also new-periods.ts. */
   beginPeriod(counter: OpenCounter): void;
-  /** See `meetBudgets`. A counter that is no period of a policy has none. */
-  meetBudgets(counter: OpenCounter, labels: Labels | undefined): readonly MetBudget[];
+  /** Why a hold may not grow by this amount. A counter that is no period of a policy has no such limit. */
+  refuseGrowth(counter: OpenCounter, held: IdState, by: bigint): CommandRefusal | undefined;
 }
 
 export interface Transaction extends CounterTransaction {
@@ -57,46 +51,6 @@ export interface Transaction extends CounterTransaction {
   readonly sessions: Map<number, OpenSessionRow>;
   /** The author of the command that is being applied. */
   author: Author | undefined;
-}
-
-export function beginTransaction(
-  workingSet: WorkingSet,
-  { format, elapsed, time = 0, periods }: PayloadHead,
-  limits: Limits,
-): Transaction {
-  const behavior = findBehavior(format ?? 1);
-  assert(Number.isSafeInteger(elapsed) && elapsed >= 0, "apply: log time does not run backwards");
-  const before = workingSet.totals();
-  const now = before.logTime + elapsed;
-  const totals = { ...before, logTime: now, time: Math.max(before.time, time) };
-  const writeSet = new WriteSet(workingSet, totals, limits.idsRemoved, behavior);
-  const rulesTime = { behavior, time: totals.time };
-  return {
-    workingSet,
-    limits,
-    behavior,
-    periods,
-    now,
-    totals,
-    writeSet,
-    sessions: new Map(),
-    author: undefined,
-    refuseWrite: (counter, write) => refuseDirectWrite(workingSet, rulesTime, counter, write),
-    isPeriod: (key) => namesPeriod(workingSet, behavior, key),
-    hasDroppedEvents: ({ key, exists, cleared }) =>
-      exists && !cleared && workingSet.droppedEvents(key, totals.time) > 0,
-    beginPeriod(counter) {
-      if (!behavior.ownsNamedPeriods) return;
-      writeSet.setExpiry(counter, findNewExpiry(workingSet, rulesTime, counter.key));
-      writeSet.newPeriods.push(counter.key);
-    },
-    meetBudgets(counter, labels) {
-      const owner = splitPeriodKey(workingSet, counter.key);
-      if (!owner?.policy.hasBudgets || !namesPeriod(workingSet, behavior, counter.key)) return [];
-      const budgetUsage = (_: string, name: string) => writeSet.budgetUsage(counter, name);
-      return meetBudgets({ periods: workingSet.rows(PERIODS), budgetUsage }, owner, counter.key, labels);
-    },
-  };
 }
 
 export interface OpenSessionRow {

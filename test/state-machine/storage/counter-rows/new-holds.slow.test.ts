@@ -1,4 +1,5 @@
 import { expect, it, vi } from "vitest";
+import { beginTransaction } from "../../../../src/state-machine/entries/apply/begin.ts";
 import { keepHold } from "../../../../src/state-machine/features/events/events.ts";
 import {
   applyPayload,
@@ -9,7 +10,6 @@ import {
 } from "../../../../src/state-machine/index.ts";
 import { NEW_HOLDS_MAX } from "../../../../src/state-machine/storage/counter-rows/new-holds.ts";
 import { HELD_MAX } from "../../../../src/state-machine/storage/counter-rows/sum-rows.ts";
-import { beginTransaction } from "../../../../src/state-machine/storage/transaction/transaction.ts";
 import { add, item } from "../../generators/commands.ts";
 import { MemoryDisk } from "../../kits/memory-disk.ts";
 import { MemoryTable } from "../../kits/memory-table.ts";

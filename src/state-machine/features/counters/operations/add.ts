@@ -7,7 +7,6 @@ import { badId, badKey, keyBytes } from "../../../storage/encoding/fields.ts";
 import type { Draft } from "../../../storage/encoding/wire.ts";
 import { keyInPeriod } from "../../../storage/periods/periods.ts";
 import { type ChangeDefinition, defineChange } from "../../../storage/transaction/definition.ts";
-import { DECREMENTED_PERIOD } from "../../../storage/transaction/direct-writes.ts";
 import { expiryTime, NEVER, releaseHold } from "../../../storage/transaction/expiry.ts";
 import type { IdState, OpenCounter } from "../../../storage/transaction/open-counters.ts";
 import {
@@ -24,6 +23,7 @@ import {
 import type { CommandRefusal, CounterTransaction } from "../../../storage/transaction/transaction.ts";
 import type { Changed, EventRecord, Expiry } from "../../../types.ts";
 import { isInt64 } from "../../../validate.ts";
+import { DECREMENTED_PERIOD } from "../../direct-writes/guards.ts";
 import { refuseEvent } from "../../events/event-rules.ts";
 import {
   eventTime,

@@ -1,16 +1,12 @@
 /** Resizes a hold: `[16, key, id, by, min?, max?, expiry?, ...period]`. */
 
-import type { Labels } from "../../../labels.ts";
 import { refuseType } from "../../../storage/counter-rows/small-value.ts";
 import { decodeExpiry, encodeAmount, encodeExpiry, expiryParts } from "../../../storage/encoding/fields.ts";
 import * as wire from "../../../storage/encoding/wire.ts";
 import { type Draft, isSet, type Wire } from "../../../storage/encoding/wire.ts";
 import { decodePeriodChoice, encodePeriodChoice } from "../../../storage/periods/period-codec.ts";
 import { type ChangeDefinition, defineChange, tupleCodec } from "../../../storage/transaction/definition.ts";
-import { DECREMENTED_PERIOD } from "../../../storage/transaction/direct-writes.ts";
 import { expiryTime } from "../../../storage/transaction/expiry.ts";
-import { describeLeast, leftInBudget } from "../../../storage/transaction/met-budgets.ts";
-import type { OpenCounter } from "../../../storage/transaction/open-counters.ts";
 import {
   changedTo,
   EXPIRY_PASSED,
@@ -21,6 +17,7 @@ import {
 } from "../../../storage/transaction/results.ts";
 import type { CommandRefusal, CounterTransaction } from "../../../storage/transaction/transaction.ts";
 import type { Changed, Expiry, PeriodChoice } from "../../../types.ts";
+import { DECREMENTED_PERIOD } from "../../direct-writes/guards.ts";
 import { CLOCK_SKEW } from "../period-choice.ts";
 import { limitReached, resolve } from "./add.ts";
 import type { Add } from "./add-options.ts";
@@ -83,7 +80,8 @@ function tryResizeHold(
   if (counter === undefined) return CLOCK_SKEW;
   const wrongType = refuseType(counter.small);
   if (wrongType !== undefined) return wrongType;
-  const { hold, event } = writeSet.id(counter, id);
+  const held = writeSet.id(counter, id);
+  const { hold } = held;
   if (hold === undefined || hold.at <= totals.time) return NO_HOLD;
   if (by < 0n && transaction.isPeriod(counter.key)) return DECREMENTED_PERIOD;
   const at = expiry === undefined ? hold.at : expiryTime(transaction, expiry);
@@ -98,24 +96,10 @@ function tryResizeHold(
     if (typeof goal === "object")
       return limitReached(transaction, { counter, period: undefined }, add, goal.passed);
   }
-  const overBudget =
-    difference > 0n ? refuseOverBudget(transaction, counter, event?.labels, difference) : undefined;
-  if (overBudget !== undefined) return overBudget;
+  const overLimit = difference > 0n ? transaction.refuseGrowth(counter, held, difference) : undefined;
+  if (overLimit !== undefined) return overLimit;
   writeSet.write(counter, counter.value + difference, nextRevision(transaction, counter, base));
   writeSet.putId(counter, id, { isPresent: true, hold: { ...hold, at, hold: { id, by } } });
   writeSet.noteUsage(counter, 0n, undefined, 0n);
   return withHold(transaction, counter, id, changedTo(transaction, counter));
-}
-
-function refuseOverBudget(
-  transaction: CounterTransaction,
-  counter: OpenCounter,
-  labels: Labels | undefined,
-  difference: bigint,
-): CommandRefusal | undefined {
-  const exceeded = transaction.meetBudgets(counter, labels).filter((met) => difference > leftInBudget(met));
-  const budget = describeLeast(exceeded, true);
-  if (budget === undefined) return undefined;
-  const detail = `The hold cannot grow by ${difference}, because that would exceed the budget ${budget.name} of ${budget.max}.`;
-  return { code: "LIMIT_REACHED", detail, limit: { value: counter.value, budget } };
 }

@@ -1,23 +1,17 @@
 /** Keeps operations on counters from changing the invoices of a live policy. */
 
 import type { Behavior } from "../../behavior.ts";
+import { PERIODS, type PeriodKey } from "../../storage/period-rows/period-rows.ts";
+import { isPeriodName, parseUtcPeriod } from "../../storage/periods/period-names.ts";
+import { closingTime } from "../../storage/rules/closing.ts";
+import { periodExpiry } from "../../storage/rules/past.ts";
+import type { RulesTime } from "../../storage/rules/plan-calendars.ts";
+import { RULES } from "../../storage/rules/rule-rows.ts";
+import type { PolicySubject } from "../../storage/rules/types.ts";
+import type { DirectWrite, WrittenCounter } from "../../storage/transaction/transaction.ts";
+import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { Measure } from "../../types.ts";
-import { PERIODS, type PeriodKey } from "../period-rows/period-rows.ts";
-import { isPeriodName, parseUtcPeriod } from "../periods/period-names.ts";
-import { closingTime } from "../rules/closing.ts";
-import { periodExpiry } from "../rules/past.ts";
-import type { RulesTime } from "../rules/plan-calendars.ts";
-import { RULES } from "../rules/rule-rows.ts";
-import type { PolicySubject } from "../rules/types.ts";
-import type { WorkingSet } from "../working-set/working-set.ts";
 import { estimateBounds, isStray, isUnbilled } from "./estimated-periods.ts";
-import type { OpenCounter } from "./open-counters.ts";
-
-/** A change of a counter without a check of its policy. `count` is an increment, or the confirmation of a hold. */
-export type DirectWrite = "count" | "set" | "expire" | "delete";
-
-/** A count needs `exists`, and a deletion `small`. */
-export type WrittenCounter = Pick<OpenCounter, "key"> & Partial<Pick<OpenCounter, "exists" | "small">>;
 
 interface Conflict {
   readonly code: "POLICY_CONFLICT";

@@ -4,17 +4,17 @@
  * any counter without a stored period. The first check near it stores those bounds, and keeps its ledger.
  */
 
-import { PERIODS, type PeriodKey } from "../period-rows/period-rows.ts";
-import { parseAnchorTime } from "../periods/anchor-time.ts";
-import { findAnchorOffset, parseUtcPeriod } from "../periods/period-names.ts";
-import type { PeriodUnit } from "../periods/periods.ts";
-import { changeTime } from "../rules/past.ts";
-import { findOverrideAt, type RulesTime } from "../rules/plan-calendars.ts";
-import { PLANS } from "../rules/plan-rows.ts";
-import { RULES } from "../rules/rule-rows.ts";
-import { mergeCalendars } from "../rules/rules.ts";
-import type { Calendar, CalendarChange } from "../rules/types.ts";
-import type { WorkingSet } from "../working-set/working-set.ts";
+import { PERIODS, type PeriodKey } from "../../storage/period-rows/period-rows.ts";
+import { parseAnchorTime } from "../../storage/periods/anchor-time.ts";
+import { findAnchorOffset, parseUtcPeriod } from "../../storage/periods/period-names.ts";
+import type { PeriodUnit } from "../../storage/periods/periods.ts";
+import { changeTime } from "../../storage/rules/past.ts";
+import { findOverrideAt, type RulesTime } from "../../storage/rules/plan-calendars.ts";
+import { PLANS } from "../../storage/rules/plan-rows.ts";
+import { RULES } from "../../storage/rules/rule-rows.ts";
+import { mergeCalendars } from "../../storage/rules/rules.ts";
+import type { Calendar, CalendarChange } from "../../storage/rules/types.ts";
+import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 
 /* How far a time zone can be ahead of UTC, and behind it. These must be the same on all nodes. */
 const AHEAD_MS_MAX = 14 * 3_600_000;

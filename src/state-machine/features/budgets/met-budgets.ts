@@ -2,17 +2,11 @@
 
 import { TOTAL_BUDGET } from "../../../base/index.ts";
 import type { Labels } from "../../labels.ts";
-import type { BudgetVerdict, LabelSum } from "../../types.ts";
+import type { Budget } from "../../storage/period-rows/budget-rows.ts";
+import type { PolicySubject } from "../../storage/rules/types.ts";
+import type { BudgetVerdict } from "../../types.ts";
 import { clampToInt64 } from "../../validate.ts";
-import type { Budget } from "../period-rows/budget-rows.ts";
-import type { PeriodRows } from "../period-rows/period-rows.ts";
-import type { PolicySubject } from "../rules/types.ts";
-
-export interface BudgetView {
-  readonly periods: PeriodRows;
-  /** The amounts of a counter that count in the budget with this name. They ignore resets and the period's other fragments. */
-  budgetUsage(key: string, name: string): LabelSum;
-}
+import type { LimitView } from "../books/view.ts";
 
 /** A budget, with its usage in one period. */
 export interface MetBudget {
@@ -25,7 +19,7 @@ const NONE: readonly MetBudget[] = [];
 
 /** `total` comes first, and the others are sorted by name. @param key - the period's counter. */
 export function meetBudgets(
-  view: BudgetView,
+  view: LimitView,
   owner: PolicySubject,
   key: string,
   labels: Labels | undefined,
