@@ -1,4 +1,4 @@
-/** Checks plain quotas with increments that have a maximum, so that `limit()` works against servers without `/v1/limit`. */
+/** Checks plain quotas with increments that have a maximum, because `/v1/limit` takes no `once`, and only `LIMITS_MAX` limits. */
 
 import { durationMs, LIMITS_MAX } from "../../base/index.ts";
 import type { Increment } from "../counters/increment.ts";
