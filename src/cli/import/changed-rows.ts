@@ -46,7 +46,7 @@ export interface UsageFile extends FileRange {
   /** The period of each subject's earliest row, if it takes new events. */
   readonly earliestPeriods: ReadonlyMap<string, OpenPeriod>;
   readonly measure: Measure;
-  /** The names that the policy's checks must give. */
+  /** The names that each check and each event of the policy must give. */
   readonly listedLabels: readonly string[];
   readonly hasTypes: boolean;
   readonly isRounded: boolean;

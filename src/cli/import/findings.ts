@@ -15,7 +15,7 @@ export class ImportError extends Error {
   /** One sentence for each error, if there are several. */
   readonly details: readonly string[];
   /** Options that would resolve the error, if only by a guess. They serve to find further errors. */
-  assumed: Readonly<Record<string, string | number | boolean>> | undefined;
+  assumed: Readonly<Record<string, string | number | boolean | object>> | undefined;
 
   constructor(message: string, advice: string, details: readonly string[] = []) {
     super(message);

@@ -1,12 +1,15 @@
 /** The named labels of imported events, from the columns that `--labels` names. */
 
 import { labelValueProblem } from "../../state-machine/index.ts";
-import { type Column, findParts } from "./columns.ts";
+import { printable, shellWord } from "../shared/index.ts";
+import { type Column, findParts, isSameName, listNames } from "./columns.ts";
 import { FIX, type Invalid, nameProblem } from "./entries.ts";
-import { quote } from "./findings.ts";
+import { ImportError, quote } from "./findings.ts";
 import { readCell } from "./record-columns.ts";
 import type { RecordRow } from "./records.ts";
 import type { Values } from "./run.ts";
+
+const NO_COLUMN = "none";
 
 /** The values by name. A row's labels are sorted by name, and an empty cell has no entry. */
 export type RowLabels = Readonly<Record<string, string>>;
@@ -19,6 +22,7 @@ export interface LabelSource {
 /** @throws {ImportError} if the file lacks a column. */
 export function findLabelSources(all: readonly Column[], { labels = {} }: Values): readonly LabelSource[] {
   return Object.entries(labels)
+    .filter(([, choice]) => choice !== NO_COLUMN)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, choice]) => ({ name, columns: findParts(all, choice, "--labels") }));
 }
@@ -57,14 +61,37 @@ export function haveOtherValues(a: RowLabels | undefined, b: RowLabels | undefin
   return Object.keys(a).some((name) => Object.hasOwn(b, name) && a[name] !== b[name]);
 }
 
-/** Warns before the events are recorded, because they cannot get labels later. */
-export function describeMissingLabels(
+/**
+ * A recorded event cannot get labels later. The import never takes a column by its name alone, because `key` may hold secrets.
+ * @throws {ImportError} if `--labels` lacks a name that the policy lists.
+ */
+export function requireListedLabels(
   listed: readonly string[],
-  sources: readonly LabelSource[],
-): readonly string[] {
-  const missing = listed.filter((name) => !sources.some((source) => source.name === name));
-  if (missing.length === 0) return [];
-  return [
-    `The events get no label ${missing.join(" or ")}, so they count in no such budget. If the file has that column, name it in --labels.`,
-  ];
+  all: readonly Column[],
+  { labels = {} }: Values,
+): void {
+  const missing = listed.filter((name) => !Object.hasOwn(labels, name));
+  if (missing.length === 0) return;
+  const complete = (choose: (name: string) => string): RowLabels => ({
+    ...labels,
+    ...Object.fromEntries(missing.map((name) => [name, choose(name)])),
+  });
+  const suggested = complete((name) => (all.some((one) => isSameName(one.name, name)) ? name : "COLUMN"));
+  const option = Object.entries(suggested).map(([name, choice]) =>
+    name === choice ? name : `${name}=${choice}`,
+  );
+  throw new ImportError(
+    `--labels must have each name that the policy lists, and lacks ${missing.join(", ")}. The columns are ${listNames(all)}.`,
+    `--labels ${shellWord(printable(option.join(",")))}, with NAME=${NO_COLUMN} for a label that the file lacks. Choose no column of secrets, because labels are stored as written`,
+  ).assuming({ labels: complete(() => NO_COLUMN) });
+}
+
+/** The cluster wants each name that the policy lists, with null if the call has no value for it. */
+export function withListedLabels(
+  listed: readonly string[],
+  labels?: RowLabels,
+): Readonly<Record<string, string | null>> | undefined {
+  return listed.length === 0
+    ? labels
+    : { ...Object.fromEntries(listed.map((name) => [name, null])), ...labels };
 }

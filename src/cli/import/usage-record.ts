@@ -3,9 +3,11 @@
 import { defined } from "../../base/index.ts";
 import { NotBilled, type RaftallyClient } from "../../client/index.ts";
 import { toParts } from "./batches.ts";
+import type { UsageFile } from "./changed-rows.ts";
 import { finishAll } from "./concurrency.ts";
 import type { Written } from "./record-import.ts";
 import type { ImportedEvent } from "./usage-events.ts";
+import { withListedLabels } from "./usage-labels.ts";
 
 /**
  * The checks of other callers wait while a node applies a request, and each subject that is not cached takes several reads from SQLite.
@@ -13,19 +15,21 @@ import type { ImportedEvent } from "./usage-events.ts";
  */
 const REQUEST_SUBJECTS = 125;
 
+type Target = Pick<UsageFile, "policy" | "listedLabels">;
+
 /**
  * Sends the batch as concurrent requests, so that it takes one round trip. The node's bulk queue lets checks pass between
  * them. All events of a subject are in one request, so they keep their order.
  */
 export async function recordBatch(
   client: RaftallyClient,
-  policy: string,
+  target: Target,
   batch: readonly ImportedEvent[],
   onImported: (rows: number) => void,
 ): Promise<readonly Written[]> {
   const written = new Map<ImportedEvent, Written | undefined>();
   const requests = toParts(batch, ({ subject }) => subject, REQUEST_SUBJECTS).map(async (part) => {
-    const results = await record(client, policy, part);
+    const results = await record(client, target, part);
     for (const [index, item] of part.entries()) written.set(item, results[index]);
     onImported(results.filter((result) => result === "imported").length);
   });
@@ -35,7 +39,7 @@ export async function recordBatch(
 
 async function record(
   client: RaftallyClient,
-  policy: string,
+  { policy, listedLabels }: Target,
   batch: readonly ImportedEvent[],
 ): Promise<readonly Written[]> {
   const events = batch.map(({ subject, event, by, at, label, labels }) => ({
@@ -45,7 +49,7 @@ async function record(
     by,
     at: new Date(at),
     label,
-    labels,
+    labels: withListedLabels(listedLabels, labels),
   }));
   const results = await client.usage.record(events).catch((error: unknown) => {
     if (error instanceof NotBilled) return error.results;

@@ -1,8 +1,9 @@
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { createImporter, type Importer } from "./kit.ts";
 
 const HEAD = "customer,date,tokens,project,api_key";
-const BY_PROJECT = "--labels project";
+const BY_PROJECT = "--labels project,key=none";
+const NO_LABELS = "--labels project=none,key=none";
 const file = (...rows: string[]): string => [HEAD, ...rows.map((row) => `acme,2030-01-05,${row}`)].join("\n");
 
 let importer: Importer;
@@ -36,12 +37,12 @@ describe("an import with --labels", () => {
   it("reads nested fields of JSON", async () => {
     const content =
       '{"id":"a","customer":"acme","time":"2030-01-05T01:00:00Z","tokens":4,"meta":{"project":17}}';
-    expect(await bill(content, "--labels project=meta.project")).toEqual([0, { 17: 4 }]);
+    expect(await bill(content, "--labels project=meta.project,key=none")).toEqual([0, { 17: 4 }]);
   });
 
   it("needs no --where for a label that is the rows' type", async () => {
     const content = "customer,date,tokens,type\nacme,2030-01-05,4,chat\nacme,2030-01-05,5,image";
-    expect(await bill(content, "--labels project=type")).toEqual([0, { chat: 4, image: 5 }]);
+    expect(await bill(content, "--labels project=type,key=none")).toEqual([0, { chat: 4, image: 5 }]);
   });
 
   it.each([
@@ -54,7 +55,7 @@ describe("an import with --labels", () => {
   });
 
   it.each([
-    ["--usage llm --labels team", 1],
+    ["--usage llm --labels project,key=team", 1],
     ["--usage llm --labels project,project=api_key", 2],
     ["--usage llm --labels a=1,b=1,c=1,d=1,e=1,f=1", 2],
     ["--usage llm --labels project=", 2],
@@ -68,9 +69,9 @@ describe("an import with --labels", () => {
     ]);
   });
 
-  it("previews the labels, and the listed names that the events would lack", async () => {
+  it("previews the labels", async () => {
     const { error } = await importer.usage(file("1,web,k"), `${BY_PROJECT} --dry-run`);
-    expect(error).toMatch(/project=web\n.*no label key,/s);
+    expect(error).toMatch(/ project=web\n/);
   });
 
   it("stops at two spellings of a value, unless the names are exact", async () => {
@@ -91,8 +92,47 @@ describe("an import with --labels", () => {
 
   it("skips a row whose ID was imported without labels", async () => {
     const content = "id,customer,date,tokens,project\nx,acme,2030-01-05,4,web";
-    await bill(content, "");
+    await bill(content, NO_LABELS);
     expect(await bill(`${content}\ny,acme,2030-01-05,4,web`)).toEqual([0, { web: 4, none: 4 }]);
+  });
+});
+
+describe("an import for a policy that lists labels", () => {
+  const suggestion = (error: string) => /try: +(--labels \S+),/.exec(error)?.[1];
+
+  it.each([
+    ["", "--labels project,key=COLUMN"],
+    ["--skip-bad-rows", "--labels project,key=COLUMN"],
+    ["--labels key=api_key", "--labels key=api_key,project"],
+    ["--labels day=date,project=none", "--labels day=date,project=none,key=COLUMN"],
+  ])("writes nothing with %j, and prints %s", async (flags, option) => {
+    const { exitCode, error } = await importer.usage(file("1,web,k"), flags);
+    expect([exitCode, suggestion(error), await importer.counters()]).toEqual([1, option, {}]);
+  });
+
+  it("takes no column by its name alone, and prints none of its cells", async () => {
+    const { exitCode, error } = await importer.usage(
+      "customer,date,tokens,project,key\nacme,2030-01-05,1,web,sk-7",
+    );
+    expect([exitCode, suggestion(error), await importer.counters()]).toEqual([1, "--labels project,key", {}]);
+    expect(error).not.toContain("sk-7");
+  });
+
+  it("names the file's other missing options in the same refusal", async () => {
+    const { error } = await importer.usage("customer,tenant,date,tokens\nacme,eu,2030-01-05,1");
+    expect(error).toMatch(/--labels project=COLUMN,key=COLUMN.*--subject-column/s);
+  });
+
+  it("sends each listed name, as null for an empty cell and for the column none", async () => {
+    const fetch = vi.spyOn(globalThis, "fetch");
+    await importer.usage(file("1,web,k", "2,,k"), `${BY_PROJECT},day=date`);
+    const [, request] = fetch.mock.calls.find(([url]) => String(url).endsWith("/v1/usage")) ?? [];
+    expect(JSON.parse(String(request?.body))).toMatchObject({
+      events: [
+        { labels: { project: "web", key: null, day: "2030-01-05" } },
+        { labels: { project: null, key: null, day: "2030-01-05" } },
+      ],
+    });
   });
 });
 
@@ -118,15 +158,15 @@ describe("rows without IDs that differ only in a label", () => {
   });
 
   it("stop the import if they divide a total that was imported without labels", async () => {
-    await bill(file("9,,k"), "");
+    await bill(file("9,,k"), NO_LABELS);
     expect(await bill(file("5,web,k", "4,app,k"))).toEqual([1, { none: 9 }]);
   });
 });
 
 describe("rows without IDs", () => {
   it.each([
-    ["", BY_PROJECT, { none: 10 }],
-    [BY_PROJECT, "", { web: 5, app: 5 }],
+    [NO_LABELS, BY_PROJECT, { none: 10 }],
+    [BY_PROJECT, NO_LABELS, { web: 5, app: 5 }],
     [BY_PROJECT, "--labels project,key=api_key", { web: 5, app: 5 }],
   ])("that were imported with %j do not count again with %j", async (first, second, parts) => {
     const content = file("5,web,k", "5,app,k");
@@ -136,7 +176,7 @@ describe("rows without IDs", () => {
   });
 
   it("that were imported without labels are skipped as bad rows, and the new rows get their labels", async () => {
-    await bill(file("5,web,k", "5,web,k"), "");
+    await bill(file("5,web,k", "5,web,k"), NO_LABELS);
     const longer = file("5,web,k", "5,web,k", "5,web,k", "7,app,k");
     for (const _ of [1, 2])
       expect(await bill(longer, `${BY_PROJECT} --skip-bad-rows`)).toEqual([0, { none: 10, web: 5, app: 7 }]);

@@ -82,8 +82,18 @@ describe("an import of usage for 300 subjects", () => {
     const batch = ["first", "second"].flatMap((event) =>
       SUBJECTS.map((subject) => ({ ...row, ...unused, subject, event })),
     );
-    await recordBatch(cluster.client, "llm", batch.slice(200, 201), () => undefined);
-    const results = await recordBatch(cluster.client, "llm", batch, () => undefined);
+    await recordBatch(
+      cluster.client,
+      { policy: "llm", listedLabels: [] },
+      batch.slice(200, 201),
+      () => undefined,
+    );
+    const results = await recordBatch(
+      cluster.client,
+      { policy: "llm", listedLabels: [] },
+      batch,
+      () => undefined,
+    );
     expect(results).toEqual(batch.map((_, index) => (index === 200 ? "existing" : "imported")));
   });
 
