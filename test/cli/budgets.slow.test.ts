@@ -55,6 +55,7 @@ describe("raftally budget", () => {
       "set total 9",
       "set total 9",
       "set project=web 700",
+      "set project=web 700 --notify-at none",
       "delete total",
       "delete total",
     ])
@@ -62,7 +63,8 @@ describe("raftally budget", () => {
     expect(lines).toEqual([
       '+ budget spend "acme" total: max 9',
       '= budget spend "acme" total: max 9',
-      '~ budget spend "acme" project=web: max 600 -> 700, notifyAt 80,100 -> none',
+      '~ budget spend "acme" project=web: max 600 -> 700',
+      '~ budget spend "acme" project=web: notifyAt 80,100 -> none',
       '- budget spend "acme" total: max 9',
       '= budget spend "acme" total: does not exist',
     ]);
@@ -212,6 +214,12 @@ describe("the budgets of a policy file", () => {
     expect(await listNames()).toEqual(["project=web", "total"]);
     await apply(file, "--prune --yes");
     expect(await listNames()).toEqual(["total"]);
+  });
+
+  it("lose a notifyAt that the file omits", async () => {
+    const file = { spend: { ...SPEND, budgets: { acme: { "project=web": { max: 600 } } } } };
+    expect((await apply(file)).out).toBe('~ budget spend "acme" project=web: notifyAt 80,100 -> none');
+    expect((await cluster.client.budgets.list("spend", "acme"))[0]).not.toHaveProperty("notifyAt");
   });
 
   it("can use a name that the same file adds to the labels", async () => {

@@ -33,6 +33,14 @@ async function readParts(client: RaftallyClient, name: string): Promise<UsageRow
 }
 
 describe("client.budgets", () => {
+  it("keeps an omitted notifyAt, and removes it with null", async () => {
+    const { client } = await start();
+    const notified = [];
+    for (const notifyAt of [[80], undefined, null])
+      notified.push((await client.budgets.put("spend", "acme", "total", { max: 9, notifyAt })).notifyAt);
+    expect(notified).toEqual([[80], [80], undefined]);
+  });
+
   it("stores a budget whose name needs escapes, accepts it back as it is listed, and deletes it", async () => {
     const { client } = await start();
     const name = "key=a/b?c%";

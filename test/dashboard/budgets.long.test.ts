@@ -121,6 +121,8 @@ describe("a subject's budgets", { timeout: 300_000 }, () => {
     await expect
       .poll(async () => (await page.locator("#changes-card td").allTextContents()).slice(0, 3))
       .toEqual(changes.map((pattern) => expect.stringMatching(pattern)));
+    await change(page, "Edit project=web", { "Notify at": "" });
+    expect((await client.budgets.list(policy, "acme"))[1]).not.toHaveProperty("notifyAt");
   });
 
   it("are not added with a wrong name, a wrong amount or the name of another", async (context) => {

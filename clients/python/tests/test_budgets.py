@@ -41,6 +41,12 @@ def test_puts_lists_and_deletes_budgets(client: Client, policy: str) -> None:
     assert [client.delete_budget(policy, "acme", name)["changed"] for _ in range(2)] == [True, False]
 
 
+def test_a_budget_keeps_an_omitted_notify_at_and_none_removes_it(client: Client, policy: str) -> None:
+    client.put_budget(policy, "acme", "total", max=5, notify_at=[80])
+    assert client.put_budget(policy, "acme", "total", max=9)["notifyAt"] == [80]
+    assert "notifyAt" not in client.put_budget(policy, "acme", "total", max=9, notify_at=None)
+
+
 def test_a_check_without_an_event_must_fit_the_budget(client: Client, policy: str) -> None:
     assert client.limit(policy, "acme", cost=550, labels={"project": "web", "key": None})["allowed"]
     result = client.wait_for_limit(policy, "acme", cost=51, labels=WEB, wait=0)

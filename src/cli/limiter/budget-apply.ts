@@ -71,8 +71,10 @@ export async function findBudgetSteps(client: RaftallyClient, changes: BudgetCha
       return [{ ...target, after: undefined, run }];
     }
     if (before && settings && formatFields(before) === formatFields(settings)) return [];
-    const after = await checkBudget(client, changes, { subject, budget, settings });
-    const run: Step["run"] = (to, options) => to.budgets.put(policy, subject, budget, settings, options);
+    // An export omits an empty notifyAt, so a file without one removes it.
+    const whole = { ...settings, notifyAt: settings.notifyAt ?? null };
+    const after = await checkBudget(client, changes, { subject, budget, settings: whole });
+    const run: Step["run"] = (to, options) => to.budgets.put(policy, subject, budget, whole, options);
     return after.changed ? [{ ...target, after, run }] : [];
   };
   const unwanted = prune

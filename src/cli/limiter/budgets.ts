@@ -17,6 +17,7 @@ import {
   table,
   USUAL_EXITS,
   UsageError,
+  type ValueResult,
   WRITE_EXITS,
 } from "../shared/index.ts";
 import { runChange } from "./policy-changes.ts";
@@ -60,10 +61,14 @@ async function findBudget(
   return (await budgets.page(policy, subject, { name })).budgets[0];
 }
 
+function readThresholds(given: string): ValueResult<readonly number[] | null> {
+  return given === "none" ? { ok: true, value: null } : readPercentages(given);
+}
+
 const set = command({
   name: "budget set",
   aliases: ["budget put", "budget create", "budget add"],
-  summary: "create or replace a budget",
+  summary: "create or change a budget",
   about: [
     "BUDGET is total, or NAME=VALUE with a NAME from the policy's --labels. The running period's usage so far counts " +
       "towards the budget, and every later period has the whole amount again.",
@@ -78,8 +83,8 @@ const set = command({
     }),
     notifyAt: optional("notify-at", {
       placeholder: "N,N",
-      help: "Send a notice when the usage reaches each of these percentages of the budget. If you leave this out, the budget loses its percentages.",
-      read: readPercentages,
+      help: "Send a notice when the usage reaches each of these percentages of the budget. If you leave this out, the budget keeps its percentages. The value none removes them.",
+      read: readThresholds,
       isList: true,
     }),
     dryRun: SHARED.dryRun,

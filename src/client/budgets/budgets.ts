@@ -29,7 +29,7 @@ export class Budgets {
   }
 
   /**
-   * Creates or replaces a budget. The period's earlier usage counts in it.
+   * Creates or changes a budget. The period's earlier usage counts in it.
    * @throws {Refused} POLICY_CONFLICT if the policy does not list the label's name, has no `per`, or has a `measure`.
    */
   async put(

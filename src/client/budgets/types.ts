@@ -7,8 +7,11 @@ import type { CallOptions } from "../types.ts";
 export interface BudgetSettings {
   /** The most that may be recorded and reserved in one period. */
   readonly max: Int64;
-  /** Up to 10 percentages of `max`. Recorded usage that reaches one stores a notice. */
-  readonly notifyAt?: readonly number[] | undefined;
+  /**
+   * Up to 10 percentages of `max`. Recorded usage that reaches one stores a notice. If this is omitted, the budget keeps its
+   * percentages. Null removes them.
+   */
+  readonly notifyAt?: readonly number[] | null | undefined;
 }
 
 export interface PolicyBudgetsOptions extends CallOptions {

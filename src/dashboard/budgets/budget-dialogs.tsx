@@ -62,7 +62,7 @@ function budgetBasis(limit: SubjectLimit, shown: Budget): Basis<Budget | undefin
 function readSettings(fields: FormData): BudgetSettings {
   return {
     max: parseAmount("limit", readField(fields, "max")),
-    notifyAt: parsePercentages(readField(fields, "notifyAt")),
+    notifyAt: parsePercentages(readField(fields, "notifyAt")) ?? null,
   };
 }
 

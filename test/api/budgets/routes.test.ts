@@ -24,11 +24,48 @@ describe("a budget", () => {
     const stored = { name: "key=a/é=1", max: 30, notifyAt: [50, 80] };
     expect(await api.budget(stored.name, 30, [80, 50, 80])).toEqual({ ...stored, changed: true });
     expect(await api.budget(stored.name, 30, [50, 80])).toEqual({ ...stored, changed: false });
-    expect(await api.budget(stored.name, 30)).toEqual({ name: stored.name, max: 30, changed: true });
+    expect(await api.budget(stored.name, 30, null)).toEqual({ name: stored.name, max: 30, changed: true });
     const remove = () => api.ok("DELETE", `${BUDGETS}/${encodeURIComponent(stored.name)}`);
     expect([await remove(), await remove()]).toEqual([{ changed: true }, { changed: false }]);
     expect(await api.budgets()).toEqual([]);
   });
+
+  it("keeps its notifyAt when it is raised, in a dry run too", async () => {
+    const api = await BudgetBench.start();
+    await api.budget("total", 30, [80]);
+    const raised = { name: "total", max: 50, notifyAt: [80], changed: true };
+    expect(await api.ok("PUT", `${BUDGETS}/total?dryRun=true`, { max: 50 })).toEqual(raised);
+    expect(await api.budget("total", 50)).toEqual(raised);
+    expect(await api.budget("total", 50)).toEqual({ ...raised, changed: false });
+    expect(await api.budgets()).toMatchObject([{ max: 50, notifyAt: [80] }]);
+  });
+
+  it("keeps a notifyAt that another request stores while it is raised", async () => {
+    const api = await BudgetBench.start();
+    await api.budget("total", 30, [80]);
+    await Promise.all([api.budget("total", 30, [90]), api.budget("total", 50)]);
+    expect(await api.budgets()).toMatchObject([{ notifyAt: [90] }]);
+  });
+
+  it.for([
+    [13, {}],
+    [14, { notifyAt: [80] }],
+  ] as const)(
+    "replays a raise of cluster version %i after an upgrade and a change of notifyAt",
+    async ([version, kept]) => {
+      const api = new BudgetBench();
+      api.service.setVersion(version);
+      await api.put("tokens", MONTHLY);
+      await api.budget("total", 30, [80]);
+      const raise = () => api.ok("PUT", `${BUDGETS}/total`, { max: 50 }, { "Idempotency-Key": "k" });
+      const raised = { name: "total", max: 50, ...kept, changed: true };
+      expect(await raise()).toEqual(raised);
+      api.service.setVersion(14);
+      await api.budget("total", 60, [90]);
+      expect(await raise()).toEqual(raised);
+      expect(await api.budgets()).toMatchObject([{ max: 60, notifyAt: [90] }]);
+    },
+  );
 
   it("is listed with the earlier usage and the holds of the running period, and starts the next one empty", async () => {
     const api = await BudgetBench.start();

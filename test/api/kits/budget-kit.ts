@@ -14,7 +14,7 @@ export class BudgetBench extends CreditBench {
     return bench;
   }
 
-  budget(name: string, max: number, notifyAt?: readonly number[]): Promise<Fields> {
+  budget(name: string, max: number, notifyAt?: readonly number[] | null): Promise<Fields> {
     return this.ok("PUT", `${BUDGETS}/${encodeURIComponent(name)}`, { max, notifyAt });
   }
 

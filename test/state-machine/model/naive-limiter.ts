@@ -692,12 +692,14 @@ export class NaiveLimiter {
   }
 
   #putBudget(operation: PutBudget): Outcome {
-    const { subject, name, settings: after } = operation;
+    const { subject, name, settings } = operation;
     const policy = this.policies.get(operation.policy);
     if (policy === undefined) return refusal("POLICY_NOT_FOUND", 0);
     const { unit, measure, labels } = policy.settings;
     if (!isResolved(policy.settings, operation)) return refusal("POLICY_CHANGED", 0);
     const before = policy.budgets.find(subject, name);
+    const { notifyAt } = (operation.keepsNotifyAt && before) || (settings ?? {});
+    const after = settings && { ...settings, notifyAt };
     const hasChanged = before?.max !== after?.max || `${before?.notifyAt}` !== `${after?.notifyAt}`;
     if (hasChanged && after !== undefined) {
       if (unit === undefined || measure !== undefined) return refusal("POLICY_CONFLICT", 0);

@@ -1,11 +1,11 @@
 /** The routes for budgets. */
 
 import { z } from "zod";
-import { defined, PAGE_MAX } from "../../../base/index.ts";
+import { defined, KEPT_THRESHOLDS_VERSION, PAGE_MAX } from "../../../base/index.ts";
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import { describeSubject, isShortened } from "../../../node/service/index.ts";
 import {
-  type BudgetSettings,
+  type BudgetResult,
   budgetNameProblem,
   decodeBudgetResult,
   type PutBudget,
@@ -81,31 +81,34 @@ function decodeCursor(listing: string, cursor: string | undefined): string | und
   throw new ProblemError("INVALID_QUERY", "cursor must be the `next` of a page of these budgets");
 }
 
-function hasChanged({ encoded }: DoneOutcome): boolean {
-  return decodeBudgetResult(defined(encoded, "budget: a change has a result")).hasChanged;
+function toResult({ encoded }: DoneOutcome): BudgetResult {
+  return decodeBudgetResult(defined(encoded, "budget: a change has a result"));
 }
 
 async function changeBudget(
   { call, param, query: { dryRun }, headers }: RuleRequest<BudgetPath>,
-  settings: BudgetSettings | undefined,
+  { settings, keepsNotifyAt }: Pick<PutBudget, "settings" | "keepsNotifyAt">,
   node: RouteServices,
 ): Promise<Response> {
   const { name } = param;
   const { named } = await readOverride(call, node, param, "change");
   const fullSubject = isShortened(named.subject) ? param.subject : undefined;
+  const canKeep = node.service.cluster.view.clusterVersion >= KEPT_THRESHOLDS_VERSION;
   const operation: PutBudget = {
     kind: "budget",
     ...named,
     name,
     settings: settings && { ...settings, fullSubject },
+    ...(keepsNotifyAt && canKeep && { keepsNotifyAt }),
   };
   const done = (call: Call, outcome: DoneOutcome): Response => {
-    const body = { ...(settings && { name, ...settings }), changed: hasChanged(outcome) };
+    const { after, hasChanged } = toResult(outcome);
+    const body = { ...(after && { name, ...after }), changed: hasChanged };
     return new Response(exactJson(body), { headers: writeHeaders(call, outcome) });
   };
   if (dryRun !== "true") {
     const command = toCommand(operation, headers);
-    const audited = (outcome: DoneOutcome) => (hasChanged(outcome) ? {} : undefined);
+    const audited = (outcome: DoneOutcome) => (toResult(outcome).hasChanged ? {} : undefined);
     return await performWrite({ call, command, responder: { positions: false, done }, audited }, node);
   }
   return done(call, await previewChange(node, operation));
@@ -139,8 +142,9 @@ const putBudget = route({
       max: FIELDS.max.unwrap().describe("The most usage in one period, in the unit of the policy's `max`"),
       notifyAt: FIELDS.notifyAt
         .unwrap()
+        .nullable()
         .describe(
-          "Up to 10 percentages of `max`, each from 1 to 1,000. If it is omitted, the budget has none",
+          "Up to 10 percentages of `max`, each from 1 to 1,000. If it is omitted, the budget keeps its percentages. Null removes them",
         )
         .optional(),
     }),
@@ -157,7 +161,9 @@ const putBudget = route({
   curl: { options: `-X PUT --json '{"max":5000}'`, target: `${TARGET}/total` },
   handle(request, node) {
     const { max, notifyAt } = toSettings(request.body);
-    return changeBudget(request, { max: defined(max, "budget: the body has max"), notifyAt }, node);
+    const settings = { max: defined(max, "budget: the body has max"), notifyAt };
+    const isOmitted = request.body.notifyAt === undefined;
+    return changeBudget(request, { settings, ...(isOmitted && { keepsNotifyAt: true }) }, node);
   },
 });
 
@@ -177,7 +183,7 @@ const deleteBudget = route({
   },
   errors: CHANGE_ERRORS,
   curl: { options: "-X DELETE", target: `${TARGET}/total` },
-  handle: (request, node) => changeBudget(request, undefined, node),
+  handle: (request, node) => changeBudget(request, { settings: undefined }, node),
 });
 
 const listBudgets = route({

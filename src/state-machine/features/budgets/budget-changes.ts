@@ -19,6 +19,8 @@ export interface PutBudget extends NamedSubject {
   readonly name: string;
   /** Undefined deletes the budget. */
   readonly settings: BudgetSettings | undefined;
+  /** The stored budget's `notifyAt` takes the place of the one in `settings`. */
+  readonly keepsNotifyAt?: true;
 }
 
 export interface BudgetResult {
@@ -32,7 +34,7 @@ interface DecidedBudget extends BudgetResult {
 }
 
 export function decideBudget(workingSet: WorkingSet, operation: PutBudget): DecidedBudget | CommandRefusal {
-  const { subject, name, settings: after } = operation;
+  const { subject, name, settings: given } = operation;
   const rules = workingSet.rows(RULES);
   const periods = workingSet.rows(PERIODS);
   const policy = rules.policy(operation.policy);
@@ -41,6 +43,7 @@ export function decideBudget(workingSet: WorkingSet, operation: PutBudget): Deci
   if (isSubjectOutdated(settings, operation)) return POLICY_CHANGED;
   const owner = { policy, subject };
   const before = policy.hasBudgets && periods.budgets.open(owner).get(name)?.settings;
+  const after = given && before && operation.keepsNotifyAt ? { ...given, notifyAt: before.notifyAt } : given;
   const hasChanged = before?.max !== after?.max || `${before?.notifyAt}` !== `${after?.notifyAt}`;
   const detail = hasChanged && after !== undefined ? findConflict(settings, operation) : undefined;
   if (detail !== undefined) return { code: "POLICY_CONFLICT", detail };

@@ -1,11 +1,11 @@
 /**
  * Sets or deletes a budget.
  *
- *     [47, policy, subject, name, settings?, address?]   see rules/codec.ts for the settings
+ *     [47, policy, subject, name, settings?, address?, keepsNotifyAt?]   see rules/codec.ts for the settings
  *     result  [hasChanged, before?, after?]
  */
 
-import { LABELS_VERSION } from "../../../base/index.ts";
+import { KEPT_THRESHOLDS_VERSION, LABELS_VERSION } from "../../../base/index.ts";
 import { budgetNameProblem } from "../../labels.ts";
 import { badKey } from "../../storage/encoding/fields.ts";
 import { optional } from "../../storage/encoding/tuple.ts";
@@ -38,29 +38,32 @@ const SHOWN = optional(SHOWN_BUDGET);
 
 export const BUDGET: Definition<PutBudget> = {
   tags: [TAG],
-  version: () => LABELS_VERSION,
+  version: ({ keepsNotifyAt }) => (keepsNotifyAt ? KEPT_THRESHOLDS_VERSION : LABELS_VERSION),
   bytes: ({ subject, name, address = "", settings }) =>
     FIXED_BYTES + utf8Bytes(subject + name + address + (settings?.fullSubject ?? "")),
   textProblem: ({ policy, subject, settings }) =>
     fullSubjectProblem("a budget", settings?.fullSubject) ?? badKey({ key: `${policy}:${subject}` }),
   ...tupleCodec<PutBudget>(
-    ({ policy, subject, name, settings, address }) => [
+    ({ policy, subject, name, settings, address, keepsNotifyAt }) => [
       TAG,
       policy,
       wire.wireString(subject),
       name,
       SETTINGS.encode(settings),
       address,
+      keepsNotifyAt,
     ],
-    ([, policy, subject, name, settings, address]) => ({
+    ([, policy, subject, name, settings, address, keepsNotifyAt]) => ({
       kind: "budget",
       policy: decodePolicyName(policy),
       subject: decodeSubject(subject),
       name: decodeBudgetName(name),
       settings: SETTINGS.decode(settings),
       ...(wire.isSet(address) && { address: decodeSubject(address) }),
+      ...(keepsNotifyAt === true && { keepsNotifyAt }),
     }),
   ),
+  // A request gains `keepsNotifyAt` when the cluster is upgraded, and its retry must still match.
   fingerprint: ({ policy, subject, address, name, settings }) => [
     "budget",
     ...wireParts([policy, address ?? subject, name, SHOWN.encode(settings)]),

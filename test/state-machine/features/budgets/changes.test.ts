@@ -32,6 +32,18 @@ describe("a change of a budget", () => {
     );
   });
 
+  it("with keepsNotifyAt leaves the stored thresholds, which notify at the new max", () => {
+    const node = new BudgetNode();
+    const raise = (max: bigint) => decode(node.apply({ ...budget("total", { max }), keepsNotifyAt: true }));
+    expect(raise(5n)).toEqual({ after: { max: 5n }, hasChanged: true });
+    node.apply(budget("total", { max: 5n, notifyAt: [80] }));
+    expect(raise(5n).hasChanged).toBe(false);
+    expect(raise(100n).after).toEqual({ max: 100n, notifyAt: [80] });
+    node.spend(79n);
+    node.spend(1n);
+    expect(node.notices()).toMatchObject([{ budget: "total", percent: 80, used: 80n, max: 100n }]);
+  });
+
   it("has the same result in a dry run, which stores nothing", () => {
     const node = new BudgetNode({ total: 5n });
     const operation = budget("total", { max: 6n });

@@ -97,6 +97,14 @@ describe("an operation with labels or a budget", () => {
     expect(commandProblem({ operation })).toBeDefined();
   });
 
+  it("needs cluster version 14 to keep a budget's notifyAt, and has the fingerprint of version 13", () => {
+    const replacing = budget("total", { max: 1n });
+    const operation = { ...replacing, keepsNotifyAt: true } as const;
+    expect(unpackOperation(packOperation(operation))).toEqual(operation);
+    expect(commandVersion({ operation })).toBe(14);
+    expect(fingerprintOf(operation)).toBe(fingerprintOf(replacing));
+  });
+
   it("has a fingerprint that depends on each label and setting", () => {
     const operations = [
       ...[{}, { a: null }, { a: "1" }, { a: "1", b: "2" }, { a: "1 b=2" }].map((values) => call(1n, values)),
