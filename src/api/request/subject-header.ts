@@ -10,23 +10,33 @@ export const HEADER_NAME: RegExp = /^[A-Za-z0-9][\w-]{0,99}$/;
 const NO_SUBJECT = "-";
 /** Matches the names of headers whose values must not appear in keys, backups or the dashboard. */
 const CREDENTIAL = /authorization|auth$|cookie|credential|jwt|key|password|secret|session|token/;
+const ENDS_AS_CREDENTIAL = new RegExp(`(?:${CREDENTIAL.source})s?$`);
 const AUTHORIZATION_SCHEME = /^\S+\s+/;
+
+/**
+ * Whether the name shows that the header is a secret. Undefined for a name such as `x-key-id` or `x-session-id`, which may be one.
+ * @param name - must be in lower case.
+ */
+export function isSecretHeader(name: string): boolean | undefined {
+  if (!CREDENTIAL.test(name)) return false;
+  return ENDS_AS_CREDENTIAL.test(name) ? true : undefined;
+}
 
 /** Returns the subject, not escaped. See {@link parseHeaderValue}. */
 export function parseSubjectHeader(call: Call, name: string, isSecret: boolean): string {
-  return parseHeaderValue(call, name, isSecret) ?? NO_SUBJECT;
+  return parseHeaderValue(call, name, isSecret || CREDENTIAL.test(name)) ?? NO_SUBJECT;
 }
 
 /**
  * Returns undefined if the header is missing, empty or repeated.
  * @param name - must be in lower case.
- * @param isSecret - hashes the value even if the header's name does not suggest a credential.
+ * @param isSecret - hashes the value.
  */
 export function parseHeaderValue(call: Call, name: string, isSecret: boolean): string | undefined {
   // Node decodes the bytes of a header as Latin-1.
   const bytes = Buffer.from(identifyingPart(call, name), "latin1");
   if (bytes.length === 0) return undefined;
-  if (isSecret || CREDENTIAL.test(name)) return hashHeader(bytes);
+  if (isSecret) return hashHeader(bytes);
   return bytes.toString(isUtf8(bytes) ? "utf8" : "latin1");
 }
 

@@ -54,10 +54,39 @@ it.for<[string, Headers, string]>([
   ["key:X-Client", { "X-Client": "v".repeat(65) }, "v".repeat(65)],
   ["key:X-Client", { "X-Client": "a\tb" }, "a\tb"],
   ["key:x-customer&hash=true", {}, "acme"],
+  ["key:X-Credentials", { "X-Credentials": "sk-1" }, "sk-1"],
+  ["key:X-Client:hash", { "X-Client": "k1" }, "k1"],
+  ["key:X-Session-Id:hash", { "X-Session-Id": "s1" }, "s1"],
+  ["key:X-Key-Id:plain", { "X-Key-Id": "v".repeat(65) }, "v".repeat(65)],
 ])("the label of labels=%s with %j is a hash", async ([labels, headers, value]) => {
   const api = await BudgetBench.start();
   await check(api, `${GATE}&labels=${labels}`, headers);
   expect(await api.parts()).toEqual({ [hash("sha256", value)]: 1 });
+});
+
+it.for(["X-Key-Id", "X-Api-Key"])("the value of %s meets its budget with :plain", async (header) => {
+  const api = await BudgetBench.start();
+  await api.budget("key=k1", 1);
+  const send = async () =>
+    (await check(api, `${GATE}&labels=key:${header}:plain`, { [header]: "k1" })).status;
+  expect([await send(), await send()]).toEqual([200, 429]);
+});
+
+it.for(["X-Key-Id", "X-Session-Id", "X-Token-Name"])(
+  "a label from %s, which may be a secret, counts nothing without :plain or :hash",
+  async (header) => {
+    const api = await BudgetBench.start();
+    const response = await check(api, `${GATE}&labels=key:${header}`, { [header]: "k1" });
+    await expectRefusal(response, "GATEWAY_MISCONFIGURED", /^INVALID_QUERY: .*:hash.*:plain/);
+    expect(await api.counters()).toEqual({});
+  },
+);
+
+it("a label needs no :hash if its header is the subject's, and the URL has hash=true", async () => {
+  const api = await BudgetBench.start();
+  const target = "/v1/policies/tokens/gate?header=X-Key-Id&hash=true&labels=key:X-Key-Id";
+  await check(api, target, { "X-Key-Id": "k1" });
+  expect(await api.parts()).toEqual({ [hash("sha256", "k1")]: 1 });
 });
 
 it("each label comes from its own header", async () => {
@@ -66,10 +95,17 @@ it("each label comes from its own header", async () => {
   expect([await api.parts("key"), await api.parts("app")]).toEqual([{ k1: 1 }, { web: 1 }]);
 });
 
-it.for(["", "key", "key:", "Key:A", "key:A:B", "key:A,key:B", "key:A,b:A,c:A,d:A,e:A,f:A"])(
-  "labels=%s is a misconfiguration",
-  async (labels) => {
-    const response = await check(await BudgetBench.start(), `${GATE}&labels=${labels}`, { A: "a", B: "b" });
-    await expectRefusal(response, "GATEWAY_MISCONFIGURED", /^INVALID_QUERY: labels/);
-  },
-);
+it.for([
+  "",
+  "key",
+  "key:",
+  "Key:A",
+  "key:A:B",
+  "key:A:",
+  "key:A:hash:plain",
+  "key:A,key:B",
+  "key:A,b:A,c:A,d:A,e:A,f:A",
+])("labels=%s is a misconfiguration", async (labels) => {
+  const response = await check(await BudgetBench.start(), `${GATE}&labels=${labels}`, { A: "a", B: "b" });
+  await expectRefusal(response, "GATEWAY_MISCONFIGURED", /^INVALID_QUERY: labels/);
+});

@@ -66,7 +66,8 @@ export const gateRequest = route({
         "The request header that holds each named label, as in `project:X-Project,key:X-Api-Key`. A label has the same value as " +
         `a subject from that header, and the SHA-256 hash if that has over ${LABEL_VALUE_BYTES_MAX} bytes. If the header is missing, ` +
         "empty or repeated, the check lacks the label, and fails if the policy lists its name. The gateway must set each header, " +
-        "or pass on a credential that your application verifies.",
+        "or pass on a credential that your application verifies. `key:X-Key-Id:plain` stores the value as it is, and `:hash` stores " +
+        "its hash. One of them is required if a word such as `key` or `session` is inside the header's name, but does not end it.",
     }),
   }),
   // http/forward-auth.ts reads the token, before the caller is identified.
