@@ -40,7 +40,7 @@ export const labelHeaders: z.ZodType<LabelHeaders> = z.string().transform((text,
 });
 
 /**
- * A missing, empty or repeated header gives no label, so a policy that lists the name refuses the check. Null or a shared value
+ * A missing or empty header gives no label, so a policy that lists the name refuses the check. Null or a shared value
  * would let an end user escape a budget.
  * @param secret - a header to hash even if its name does not suggest a credential.
  * @throws {ProblemError} INVALID_QUERY if a header may be a secret. A hashed ID would match no budget, and a plain secret would leak.

@@ -4,9 +4,10 @@ import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
 import { withoutPort } from "../../base/index.ts";
 import type { Call } from "../http/call.ts";
+import { ProblemError } from "../http/problem.ts";
 
 export const HEADER_NAME: RegExp = /^[A-Za-z0-9][\w-]{0,99}$/;
-/** All requests without a usable header share this subject, so that omitting the header does not avoid the limit. */
+/** All requests without the header share this subject, so that omitting the header does not avoid the limit. */
 const NO_SUBJECT = "-";
 /** Matches the names of headers whose values must not appear in keys, backups or the dashboard. */
 const CREDENTIAL = /authorization|auth$|cookie|credential|jwt|key|password|secret|session|token/;
@@ -28,9 +29,10 @@ export function parseSubjectHeader(call: Call, name: string, isSecret: boolean):
 }
 
 /**
- * Returns undefined if the header is missing, empty or repeated.
+ * Returns undefined if the header is missing or empty.
  * @param name - must be in lower case.
  * @param isSecret - hashes the value.
+ * @throws {ProblemError} MALFORMED_REQUEST if the header is repeated.
  */
 export function parseHeaderValue(call: Call, name: string, isSecret: boolean): string | undefined {
   // Node decodes the bytes of a header as Latin-1.
@@ -49,7 +51,7 @@ function identifyingPart(call: Call, name: string): string {
   const value = call.header(name) ?? "";
   // Each proxy appends an address, so only the last address is not the end user's own claim.
   if (name === "x-forwarded-for") return withoutPort(value.slice(value.lastIndexOf(",") + 1).trim());
-  // The application might read any of the values.
-  if (call.isRepeated(name)) return "";
+  // The application might read any of the values, even that of a key whose limit is used up.
+  if (call.isRepeated(name)) throw new ProblemError("MALFORMED_REQUEST", `the header ${name} is repeated`);
   return name.endsWith("authorization") ? value.replace(AUTHORIZATION_SCHEME, "") : value;
 }

@@ -29,14 +29,25 @@ it("a gateway's check meets the budget of its label, which RateLimit and Retry-A
   ]);
 });
 
-it.for(["X-Other: k1", "X-Client:", "X-Client: k1\r\nX-Client: k1", "X_Client: k1"])(
+async function sendRaw(api: BudgetBench, lines: string) {
+  const server = await serveApi(api.bench.api, { host: "127.0.0.1", port: 0 });
+  onTestFinished(() => server.close(0));
+  const head = `GET ${BY_CLIENT} HTTP/1.1\r\nHost: localhost\r\nRaftally-Token: none\r\nX-Customer: acme`;
+  return await new RawConnection(server.port).send(`${head}\r\n${lines}\r\n\r\n`).answer();
+}
+
+it.for([[["key"]], [[]]])("a repeated header fails the check if the policy lists %j", async ([labels]) => {
+  const api = await BudgetBench.start({ labels });
+  const answer = await sendRaw(api, "X-Client: k1\r\nX-Client: k2");
+  expect(answer).toMatchObject({ status: 500, body: expect.stringMatching(/MALFORMED_REQUEST.*x-client/) });
+  expect(await api.counters()).toEqual({});
+});
+
+it.for(["X-Other: k1", "X-Client:", "X_Client: k1"])(
   "an end user who sends %j escapes no budget, because the check fails and names the label",
   async (lines) => {
     const api = await BudgetBench.start();
-    const server = await serveApi(api.bench.api, { host: "127.0.0.1", port: 0 });
-    onTestFinished(() => server.close(0));
-    const head = `GET ${BY_CLIENT} HTTP/1.1\r\nHost: localhost\r\nRaftally-Token: none\r\nX-Customer: acme`;
-    const answer = await new RawConnection(server.port).send(`${head}\r\n${lines}\r\n\r\n`).answer();
+    const answer = await sendRaw(api, lines);
     expect(answer).toMatchObject({ status: 500, body: expect.stringMatching(/POLICY_CONFLICT.*key/) });
     expect(await api.counters()).toEqual({});
   },

@@ -246,12 +246,19 @@ describe("the rate-limited subject, which the forward-auth route reads from a re
     ["the hash of the Cookie header", "cookie", "Cookie: s3cret", HASH],
     ["the hash of X-Api-Key, ignoring the name's case", "X-API-KEY", "X-Api-Key: s3cret", HASH],
     ["the hash of X-Auth-Token", "X-Auth-Token", "X-Auth-Token: s3cret", HASH],
-    ["a placeholder if X-Api-Key is sent twice", "X-Api-Key", "X-Api-Key: s3cret\r\nX-Api-Key: noise", "-"],
   ])("is %s", async (_, name, lines, subject) => {
     const bench = await start();
     const connection = await connect(bench);
     const { status } = await connection.send(rawRequest(`${PATH}?header=${name}`, lines)).answer();
     expect([status, used(bench, subject)]).toEqual([200, 1n]);
+  });
+
+  it.each(["X-Api-Key", "Authorization"])("fails the check if %s is sent twice", async (name) => {
+    const bench = await start();
+    const request = rawRequest(`${PATH}?header=${name}`, `${name}: s3cret\r\n${name}: noise`);
+    const { status, body } = await (await connect(bench)).send(request).answer();
+    expect([status, JSON.parse(body).code]).toEqual([500, "GATEWAY_MISCONFIGURED"]);
+    expect([used(bench, "-"), used(bench, HASH)]).toEqual([undefined, undefined]);
   });
 
   it("gets the limit of its per-subject override, even if it is a hashed credential or the placeholder for a missing header", async () => {

@@ -28,9 +28,21 @@ export interface GatewaySetup {
   readonly failsOpen?: boolean;
   /** Keeps the example's timeouts for a response and its retries. All other timeouts are always raised, because the machine may be busy. */
   readonly timesOut?: boolean;
+  /** Replaces `header=X-Real-IP` in the check's URL, and passes on `X-Api-Key` as the manual says. */
+  readonly keyQuery?: string;
 }
 
 const RESPONSE_TIMEOUT = /read_timeout|upstream_timeout|header_timeout|try_duration|HeaderTimeout/;
+
+const MANUAL = readFileSync(join(import.meta.dirname, "../../../docs/how-to/gateways.md"), "utf8");
+const NGINX_KEY_LINE = /proxy_set_header X-Api-Key [^`]+/.exec(MANUAL)?.[0];
+
+function withApiKey(text: string, query: string): string {
+  return text
+    .replace("header=X-Real-IP", query)
+    .replace(/proxy_set_header X-Real-IP .*/g, (line) => `${line}\n${NGINX_KEY_LINE}`)
+    .replace("authRequestHeaders: [", "$&X-Api-Key, ");
+}
 
 /** @throws {Error} if an example has a port that the test does not replace. */
 function configure(
@@ -38,8 +50,8 @@ function configure(
   ports: Readonly<Record<string, number | undefined>>,
   setup: GatewaySetup,
 ): string {
-  const { token = "none", failsOpen = false, timesOut = false } = setup;
-  return text
+  const { token = "none", failsOpen = false, timesOut = false, keyQuery } = setup;
+  return (keyQuery === undefined ? text : withApiKey(text, keyQuery))
     .replace(/(?<=127\.0\.0\.1:|http:\/\/:)\d+/g, (port) => {
       if (ports[port] === undefined) throw new Error(`the port ${port} is unknown`);
       return String(ports[port]);

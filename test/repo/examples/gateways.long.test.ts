@@ -1,14 +1,21 @@
 /** The configurations of examples/gateways in the real nginx, Caddy and Traefik. */
 
+import { hash } from "node:crypto";
 import { once } from "node:events";
-import { createServer, type IncomingHttpHeaders, type RequestListener, request } from "node:http";
+import {
+  createServer,
+  type IncomingHttpHeaders,
+  type OutgoingHttpHeaders,
+  type RequestListener,
+  request,
+} from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { freePorts, ProcessCluster } from "../../../chaos/index.ts";
 import { serveApi } from "../../../src/api/index.ts";
 import { hashOfToken } from "../../../src/node/access/index.ts";
-import { type Headers, OPERATOR } from "../../api/kits/kit.ts";
+import { AS_OPERATOR } from "../../api/kits/kit.ts";
 import { LimitBench } from "../../api/kits/limit-kit.ts";
 import { requires } from "../../support/capability.ts";
 import { until } from "../../support/until.ts";
@@ -16,12 +23,15 @@ import { type Gateway, type GatewaySetup, startGateway } from "./gateway.ts";
 
 const TOKEN = "gateway-token";
 const POLICY = '"edge";q=3;w=3600';
+const SPENT = hash("sha256", "spent");
 const BODY = "x".repeat(200_000);
 
 interface Received {
   readonly method: string | undefined;
   readonly url: string | undefined;
   readonly headers: IncomingHttpHeaders;
+  /** Each `X-Api-Key`. */
+  readonly keys: readonly string[];
   readonly body: string;
 }
 
@@ -41,8 +51,9 @@ class Site {
     const site = new Site();
     const application = await listen((incoming, outgoing) => {
       const { method, url, headers } = incoming;
+      const keys = incoming.headersDistinct["x-api-key"] ?? [];
       void text(incoming).then((body) => {
-        if (url !== "/") site.received.push({ method, url, headers, body });
+        if (url !== "/") site.received.push({ method, url, headers, keys, body });
         if (url === "/crash") incoming.socket.destroy();
         else outgoing.writeHead(Number(/^\/status\/(\d+)/.exec(url ?? "")?.[1] ?? 200)).end("application");
       });
@@ -52,7 +63,10 @@ class Site {
   }
 
   /** Unlike `fetch`, this sends any header, and from any loopback address. */
-  async send(path: string, options: { method?: string; headers?: Headers; localAddress?: string } = {}) {
+  async send(
+    path: string,
+    options: { method?: string; headers?: OutgoingHttpHeaders; localAddress?: string } = {},
+  ) {
     const sent = request({ host: "127.0.0.1", port: this.#port, path, agent: false, ...options });
     const [response] = await once(sent.end(options.method === "POST" ? BODY : undefined), "response");
     const headers: IncomingHttpHeaders = response.headers;
@@ -76,7 +90,7 @@ async function startNode(): Promise<{
   const server = await serveApi(api.bench.api, { host: "127.0.0.1", port: 0 });
   onTestFinished(() => server.close(0).then(() => api.service.telemetry.close()));
   const createPolicy = (max: number): Promise<unknown> =>
-    api.ok("PUT", "/v1/policies/edge", { max, window: "1h" }, { Authorization: `Bearer ${OPERATOR}` });
+    api.ok("PUT", "/v1/policies/edge", { max, window: "1h" }, AS_OPERATOR);
   return { api, port: server.port, createPolicy };
 }
 
@@ -144,9 +158,33 @@ describe.each<Gateway>(["nginx", "caddy", "traefik"])(
       }
       expect(site.received).toMatchObject(requests);
       expect(site.received.map(({ body }) => body.length)).toEqual([BODY.length, BODY.length, 0, 0]);
+      expect(site.received.map(({ headers }) => headers["x-real-ip"])).not.toContain("203.0.113.7");
       expect(JSON.stringify(site.received)).not.toContain(TOKEN);
       expect(service.counter("edge:127.0.0.2:window")?.value).toBe(4n);
     });
+
+    it.for([
+      ["limit", "header=X-Api-Key", [], `subjects/${SPENT}`],
+      ["budget", "header=X-Real-IP&labels=key:X-Api-Key", ["key"], `subjects/127.0.0.1/budgets/key=${SPENT}`],
+    ] as const)(
+      "never gives the application a key whose %s is spent, even if the client repeats its header",
+      async ([, keyQuery, labels, rule]) => {
+        const { api, port } = await startNode();
+        const site = await Site.start(gateway, { nodes: [port, port, port], token: TOKEN, keyQuery });
+        await api.ok("PUT", "/v1/policies/edge", { max: 100, per: "month", labels }, AS_OPERATOR);
+        await api.ok("PUT", `/v1/policies/edge/${rule}`, { max: 0 }, AS_OPERATOR);
+        const send = async (keys: string[], others: OutgoingHttpHeaders = {}) =>
+          (await site.send("/page", { headers: { "X-Api-Key": keys, ...others } })).status;
+        expect([await send(["fresh"]), await send(["spent"])]).toEqual([200, 429]);
+        await send(["fresh", "spent"]);
+        await send(["spent", "fresh"]);
+        await send(["", "spent"]);
+        await send(["spent"], { Connection: "X-Api-Key" });
+        const keys = site.received.flatMap(({ keys }) => keys);
+        expect(keys).toContain("fresh");
+        expect(keys).not.toContain("spent");
+      },
+    );
 
     it("returns the application's own errors unchanged, even if configured to fail open", async () => {
       const { site } = await startSite(gateway, 100, { failsOpen: true });

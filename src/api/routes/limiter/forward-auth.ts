@@ -40,7 +40,7 @@ export const gateRequest = route({
     "and `RateLimit-Policy`. The route accepts every method, ignores the body, and never redirects. Headers " +
     "such as `Authorization`, `Origin` and `Idempotency-Key` belong to the gateway's client, and have no effect.\n\n" +
     "Every error has a status of 500 or above, so that a gateway cannot mistake it for a refusal. A wrong token, " +
-    "URL or policy name is `GATEWAY_MISCONFIGURED`, and so is a concurrency limit, a policy with a `measure`, or a missing label that the policy lists. The node's `--rate-limit` and the token's rate limit " +
+    "URL or policy name is `GATEWAY_MISCONFIGURED`, and so is a concurrency limit, a policy with a `measure`, a missing label that the policy lists, or a repeated header of the subject or a label. The node's `--rate-limit` and the token's rate limit " +
     "cause `OVERLOADED`.",
   help: "?header=X-Real-IP: 200 or 429, for nginx, Caddy and Traefik",
   param: POLICY,
@@ -51,7 +51,7 @@ export const gateRequest = route({
       .meta({
         example: "X-Real-IP",
         description:
-          "The request header that holds the subject. If that header is missing, empty or repeated, the subject is " +
+          "The request header that holds the subject. If that header is missing or empty, the subject is " +
           "`-`. The subject of a credential, such as `Authorization`, `Cookie` or `X-Api-Key`, is its SHA-256 hash.",
       }),
     hash: choice(["true"]).optional().meta({ description: "Hash the subject, whatever the header's name." }),
@@ -64,8 +64,8 @@ export const gateRequest = route({
     labels: labelHeaders.optional().meta({
       description:
         "The request header that holds each named label, as in `project:X-Project,key:X-Api-Key`. A label has the same value as " +
-        `a subject from that header, and the SHA-256 hash if that has over ${LABEL_VALUE_BYTES_MAX} bytes. If the header is missing, ` +
-        "empty or repeated, the check lacks the label, and fails if the policy lists its name. The gateway must set each header, " +
+        `a subject from that header, and the SHA-256 hash if that has over ${LABEL_VALUE_BYTES_MAX} bytes. If the header is missing ` +
+        "or empty, the check lacks the label, and fails if the policy lists its name. The gateway must set each header, " +
         "or pass on a credential that your application verifies. `key:X-Key-Id:plain` stores the value as it is, and `:hash` stores " +
         "its hash. One of them is required if a word such as `key` or `session` is inside the header's name, but does not end it.",
     }),
