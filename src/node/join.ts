@@ -56,7 +56,7 @@ export async function joinCluster(parts: JoinParts): Promise<DataDirectory> {
     if (outcome.kind === "member") {
       const directory = await parts.directory.joined(outcome.clusterId, outcome.members);
       // The node may replay entries of older versions first. A restart at that point must not count as an upgrade.
-      if (outcome.isUpgraded) await directory.recordClusterVersion(SECRET_STRANGERS_VERSION);
+      await directory.recordClusterVersion(SECRET_STRANGERS_VERSION);
       return directory;
     }
     if (outcome.kind === "refused") throw refusal(parts.self, outcome);
@@ -120,8 +120,6 @@ interface JoinHandlerOptions {
     readonly configuration: Configuration;
     readonly leader: NodeId | undefined;
   };
-  /** See `JoinReply`. */
-  readonly isUpgraded: () => boolean;
   readonly change: (request: MembershipRequest) => Promise<MembershipResult>;
 }
 
@@ -177,8 +175,7 @@ export class JoinHandler {
   }
 
   #admit(members: readonly Member[]): JoinReply {
-    const { clusterId, isUpgraded } = this.#options;
-    return { kind: "member", clusterId, members, ...(isUpgraded() && { isUpgraded: true }) };
+    return { kind: "member", clusterId: this.#options.clusterId, members, isUpgraded: true };
   }
 
   async #add({ id, incarnation, peer, api }: JoinRequest): Promise<JoinReply> {

@@ -20,8 +20,6 @@ export interface JoinSettings {
    * - `voter`: ask to be added as a learner, and to be promoted after catching up.
    */
   readonly as: "wait" | "learner" | "voter";
-  /** While this returns false, a node that joins as a voter stays a learner. */
-  readonly mayVote?: () => boolean;
 }
 
 export interface NodeOptions extends NodeInfo {

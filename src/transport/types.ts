@@ -106,7 +106,7 @@ export type JoinRefusal = "idUsed" | "removed" | "version" | "cluster" | "malfor
 export type JoinReply =
   /**
    * The committed configuration includes the node. `members` lists all members, including the node.
-   * `isUpgraded` is set if the cluster has reached version 12, or was founded by a release that has it.
+   * Only a joining node of 4.0.0 reads `isUpgraded`, which tells it that the cluster has at least version 12.
    */
   | {
       readonly kind: "member";

@@ -3,7 +3,6 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { RESTORED_OVERRIDES_VERSION } from "../../src/base/index.ts";
 import { type MemoryCluster, memoryCluster } from "../client/memory-cluster.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 import { type Ran, raftally } from "./terminal.ts";
@@ -155,16 +154,6 @@ describe("the undo of a deleted policy", () => {
       overrides: 0,
     });
   });
-
-  it("still works during an upgrade, and names the repair", async () => {
-    const line = await deletePolicy();
-    cluster.service.setVersion(RESTORED_OVERRIDES_VERSION - 1);
-    const { exitCode, error } = await run(line);
-    const [, repair = ""] = /"raftally (rebill .*?)"/.exec(error) ?? [];
-    expect(exitCode).toBe(0);
-    await run(`${repair.replace("SUBJECT", "low")} --yes`);
-    expect(await readMarch("low")).toMatchObject({ overage: 70n });
-  });
 });
 
 it("the overage under a plan that had to lose the deleted policy returns with --plans and a rebill", async () => {
@@ -206,17 +195,6 @@ describe("an override with deletedPer", () => {
     await deletePolicy();
     await expect(restore("low", { deletedPer: "day" })).rejects.toMatchObject({ code: "POLICY_NOT_FOUND" });
     await expect(restore("low", { newPeriod: true })).rejects.toMatchObject({ code: "INVALID_BODY" });
-  });
-
-  it("waits for the cluster version, because a node of 3.0.0 cannot decode it", async () => {
-    await deletePolicy();
-    cluster.service.setVersion(RESTORED_OVERRIDES_VERSION - 1);
-    const response = await cluster.fetch("http://localhost/v1/policies/tokens/subjects/low", {
-      method: "PUT",
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify({ max: 7, deletedPer: "month" }),
-    });
-    expect(await response.json()).toMatchObject({ code: "UPGRADE_PENDING" });
   });
 
   it("is removed and uncounted by an erasure before the adoption", async () => {

@@ -110,16 +110,4 @@ describe("raftally policy apply", () => {
     await apply({ keepEvents: null });
     expect(await cluster.client.policies.get("tokens")).not.toHaveProperty("keepEvents");
   });
-
-  it("does not send the null of an export to a policy without the field, because 3.0.0 would refuse it", async () => {
-    const { tokens } = JSON.parse((await run("policy export")).out).policies;
-    expect(tokens).toMatchObject({ keepEvents: null });
-    const fetch = vi.fn(cluster.fetch);
-    vi.stubGlobal("fetch", fetch);
-    expect(await apply({ ...tokens, max: 7 })).toMatchObject({ exitCode: 0 });
-    const bodies = fetch.mock.calls
-      .map(([, init]) => `${init?.body}`)
-      .filter((body) => body.includes("lateEvents"));
-    expect(bodies.map((body) => body.includes("keepEvents"))).toEqual([false, false]);
-  });
 });

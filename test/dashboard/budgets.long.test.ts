@@ -195,15 +195,6 @@ describe("a subject's budgets", { timeout: 300_000 }, () => {
     expect(await page.evaluate("document.documentElement.scrollWidth - window.innerWidth")).toBe(0);
   });
 
-  it("are left out without an error while a node of 3.0.0 lacks their route", async (context) => {
-    const page = await open(context, subjectAddress("early"));
-    await button(page, "Add budget…").waitFor();
-    const json = { code: "ROUTE_NOT_FOUND", outcome: "not-applied", detail: "there is no such route" };
-    await page.route("**/budgets?*", (route) => route.fulfill({ status: 404, json }));
-    await page.locator(".budgets").waitFor({ state: "detached" });
-    expect(await page.getByRole("alert").count()).toBe(0);
-  });
-
   it("say in each dialog that credit, a plan or a reset does not help a spent total", async (context) => {
     await client.plans.put("pro", { limits: { [policy]: { max: 500_000 } } });
     await client.budgets.put(policy, "capped", "total", { max: 50 });

@@ -1,6 +1,6 @@
 /**
- * Upgrades a cluster of 3.0.0 behind HAProxy while it bills by the minute and is backed up, and tries the rules of version 13
- * on the way.
+ * Upgrades a cluster of the latest release behind HAProxy while it bills by the minute and is backed up, and tries the
+ * rules of the state machine on the way.
  */
 
 import { join } from "node:path";
@@ -13,7 +13,7 @@ import { listStretches } from "../../src/store/archive/listing.ts";
 import { listFiles, makeFolder, SAVED, startSchedule, stopSchedule } from "../cli/serve/schedule-kit.ts";
 import { raftally } from "../cli/terminal.ts";
 import { requires } from "../support/capability.ts";
-import { checkOutRelease, RELEASE_3_0 } from "../support/released.ts";
+import { checkOutRelease, LATEST_RELEASE } from "../support/released.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
 import { Receiver } from "../support/webhook-receiver.ts";
@@ -29,7 +29,7 @@ import {
 } from "./mixed-cluster.ts";
 import {
   expectBudgetsToSurvive,
-  expectCommandsWithoutBudgets,
+  expectCommandsToWork,
   spendOldPeriod,
   startOldPeriod,
 } from "./upgrade-budgets.ts";
@@ -90,7 +90,7 @@ async function balance(cluster: ProcessCluster): Promise<string> {
 /** The schedule reads only the node on its own machine. */
 async function startOldSchedule(folder: string, url: string): Promise<Running> {
   const args = ["backup", folder, "--every", "6h", "--url", url, "--token", OPERATOR];
-  const schedule = startProgram(args, { executable: programOf(RELEASE_3_0) });
+  const schedule = startProgram(args, { executable: programOf(LATEST_RELEASE) });
   onTestFinished(() => void schedule.child.kill("SIGKILL"));
   await schedule.until(SAVED);
   return schedule;
@@ -129,11 +129,11 @@ async function expectRestored(folder: string, live: LiveState): Promise<void> {
   expect(await restoreUntil(folder, `${live.index + 1}`)).toEqual(live);
 }
 
-it("the totals, invoices and backups of an application of 3.0.0 are exact through an upgrade behind a load balancer, and the new rules of the state machine wait for the last node", async (context) => {
+it("the totals, invoices and backups of an application of the latest release are exact through an upgrade behind a load balancer, and the new rules of the state machine wait for the last node", async (context) => {
   requires(context, "history", "haproxy");
-  const programs = new Map(NODES.map((id) => [id, programOf(RELEASE_3_0)]));
+  const programs = new Map(NODES.map((id) => [id, programOf(LATEST_RELEASE)]));
   const cluster = await startMixed(programs, ["--writes", "forward", ...LONG_TIMEOUTS]);
-  await untilVersion(cluster, RELEASE_3_0.clusterVersion);
+  await untilVersion(cluster, LATEST_RELEASE.clusterVersion);
   const admin = operator(cluster);
   const receiver = await Receiver.start();
   receiver.secret = (await admin.webhooks.add(receiver.url)).secret;
@@ -143,7 +143,7 @@ it("the totals, invoices and backups of an application of 3.0.0 are exact throug
   const { token } = await admin.createToken("app", { count: ["tokens:"] });
   await admin.setAccess({});
 
-  const released = await import(`${checkOutRelease(RELEASE_3_0.commit)}/src/client/index.ts`);
+  const released = await import(`${checkOutRelease(LATEST_RELEASE.commit)}/src/client/index.ts`);
   const urls = [await balance(cluster)];
   const billing = startBilling(new released.RaftallyClient({ urls, token, timeoutMs: 60_000 }));
   const upgrade = async (id: string): Promise<void> => {
@@ -181,7 +181,7 @@ it("the totals, invoices and backups of an application of 3.0.0 are exact throug
     );
   }
   for (const id of ["n1", "n3"])
-    await expectCommandsWithoutBudgets(cluster.node(id).url, join(makeFolder(), "policies.json"));
+    await expectCommandsToWork(cluster.node(id).url, join(makeFolder(), "policies.json"));
   await expect.poll(invoices, CLOSING).not.toEqual([]);
   await upgrade("n3");
   await untilVersion(cluster, NEWEST_VERSION);
@@ -205,7 +205,7 @@ it("the totals, invoices and backups of an application of 3.0.0 are exact throug
   await context.annotate(JSON.stringify({ calls, invoices: delivered().size }));
   await expectEqualStates(cluster);
   await expectRestored(folder, await readLiveState(cluster));
-  // The restore has replayed the whole upgrade, from the backup of 3.0.0.
+  // The restore has replayed the whole upgrade, from the backup of the latest release.
   expect(listFiles(folder, ".backup")).toEqual(oldBackups);
   await expectRestored(folder, beforeUpgrade);
   const { index } = await restoreUntil(folder, time);

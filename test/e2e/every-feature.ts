@@ -22,7 +22,7 @@ const POLICIES: Readonly<Record<string, object>> = {
   deleted: MONTH,
   replaced: MONTH,
 };
-/** These need cluster version 13. */
+/** These count IDs and readings, and take no amounts. */
 const MEASURED_POLICIES: Readonly<Record<string, object>> = {
   users: { ...MONTH, max: 2, measure: "distinct", notifyAt: [100] },
   seats: { ...MONTH, measure: "peak", lateEvents: "1d", keepEvents: "60d" },

@@ -1,4 +1,4 @@
-/** A backup schedule of 3.0.0 that nobody restarts while its cluster is upgraded. */
+/** A backup schedule of the latest release that nobody restarts while its cluster is upgraded. */
 
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
@@ -8,11 +8,9 @@ import { NodeClient } from "../../src/client/index.ts";
 import { listStretches } from "../../src/store/archive/listing.ts";
 import { countMatches, listFiles, makeFolder, SAVED, stopSchedule } from "../cli/serve/schedule-kit.ts";
 import { requires } from "../support/capability.ts";
-import { RELEASE_3_0 } from "../support/released.ts";
+import { LATEST_RELEASE } from "../support/released.ts";
 import { until } from "../support/until.ts";
 import { OPERATOR, operator, programOf, SECRET, untilVersion } from "./mixed-cluster.ts";
-
-const UNVERIFIED = /digest \d+, checksums only/;
 
 async function readState(cluster: ProcessCluster) {
   const { status } = await new NodeClient(cluster.node("n1").url, { token: OPERATOR }).status();
@@ -35,9 +33,9 @@ async function restoreDigest(source: readonly string[], program?: string): Promi
   return JSON.parse(out).digest;
 }
 
-it("a schedule of 3.0.0 keeps saving the backups and the log of an upgraded cluster with labels, and warns that it cannot test them", async (context) => {
+it("a schedule of the latest release keeps saving and testing the backups of an upgraded cluster, and copying its log", async (context) => {
   requires(context, "history");
-  const old = programOf(RELEASE_3_0);
+  const old = programOf(LATEST_RELEASE);
   const env = { RAFTALLY_SECRET: SECRET };
   let isUpgraded = false;
   const launch = () => (isUpgraded ? { env } : { env, program: old });
@@ -69,12 +67,11 @@ it("a schedule of 3.0.0 keeps saving the backups and the log of an upgraded clus
   const labelled = { policy: "spend", subject: "acme", by: 5, labels: { project: "web" } };
   await client.usage.record({ ...labelled, event: "in a backup" });
   // The next backup may have begun before the event.
-  const wanted = countMatches(schedule, UNVERIFIED) + 2;
-  await schedule.whileRunning(until(() => countMatches(schedule, UNVERIFIED) >= wanted, "two backups"));
+  const wanted = countMatches(schedule, SAVED) + 2;
+  await schedule.whileRunning(until(() => countMatches(schedule, SAVED) >= wanted, "two backups"));
   expect(await stopSchedule(schedule)).toBe(0);
-  expect((await schedule.ended).error).toContain("Upgrade this command");
 
-  // A restarted schedule continues from a backup that it cannot open.
+  // A restarted schedule continues from a backup of the upgraded cluster.
   const backups = listFiles(folder, ".backup");
   const restarted = startSchedule("6h");
   await client.usage.record({ ...labelled, event: "only in the log" });

@@ -13,13 +13,12 @@ import {
 import { NEWEST_VERSION } from "../../src/base/index.ts";
 import { contentsOf } from "../store/backup-source.ts";
 import { requires } from "../support/capability.ts";
-import { RELEASE_2_0, RELEASE_3_0 } from "../support/released.ts";
+import { RELEASE_2_0 } from "../support/released.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
 import {
   expectEqualStates,
   NODES,
-  OPERATOR,
   operator,
   programOf,
   SECRET,
@@ -60,19 +59,6 @@ async function startRelease(context: TestContext, size: number = NODES.length) {
     cluster.spawn(id);
   };
   return { cluster, released, replace };
-}
-
-/** Nodes of 3.0.0 that stay at version 11, because their member of 2.0.0 is down. */
-async function startUnfinishedUpgrade(context: TestContext) {
-  const started = await startRelease(context);
-  const { cluster, replace } = started;
-  for (const id of NODES) await cluster.terminate(id);
-  const upgraded = ["n1", "n2"];
-  for (const id of upgraded)
-    await replace(id, { ...anonymousFrom("loopback"), program: programOf(RELEASE_3_0) });
-  for (const id of upgraded) await cluster.ready(id);
-  await operator(cluster).increment("visits");
-  return started;
 }
 
 async function readAnonymously(cluster: ProcessCluster, id: string): Promise<number> {
@@ -116,41 +102,6 @@ it("a cluster that requires tokens is upgraded without the variable", LONG, asyn
   for (const id of NODES) expect(await readAnonymously(cluster, id)).toBe(401);
   await expectEqualStates(cluster);
 });
-
-async function readVoters(cluster: ProcessCluster): Promise<readonly string[]> {
-  const { members } = await operator(cluster).members();
-  return members.filter(({ role }) => role === "voter").map(({ id }) => id);
-}
-
-it(
-  "a new node that joins an open cluster below version 12 exits with 2 before it votes, until it has the variable",
-  LONG,
-  async (context) => {
-    const { cluster, replace } = await startUnfinishedUpgrade(context);
-    // The node may be ready for an instant.
-    await cluster.addNode("n4").catch(() => undefined);
-    expect(await cluster.ended("n4")).toMatchObject({ exitCode: 2 });
-    expect(await readVoters(cluster)).toEqual(NODES);
-
-    await replace("n4", anonymousFrom("loopback"));
-    await cluster.ready("n4");
-    expect(await readAnonymously(cluster, "n4")).toBe(200);
-  },
-);
-
-it(
-  "a new node joins a cluster below version 12 that requires tokens, and restarts",
-  LONG,
-  async (context) => {
-    const { cluster } = await startUnfinishedUpgrade(context);
-    await operator(cluster).setAccess({});
-    await cluster.addNode("n4", "learner");
-    await cluster.terminate("n4");
-    await cluster.startNode("n4");
-    expect((await cluster.clientOf("n4", { token: OPERATOR }).get("visits"))?.value).toBe(1n);
-    expect(cluster.crashes).toEqual([]);
-  },
-);
 
 it(
   "a restored backup of an open cluster needs the variable for its first start only",

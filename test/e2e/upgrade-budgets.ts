@@ -1,4 +1,4 @@
-/** Budgets on a period that began before cluster version 13. */
+/** Budgets on a period that began before the upgrade. */
 
 import { writeFileSync } from "node:fs";
 import { expect } from "vitest";
@@ -16,8 +16,7 @@ export async function startOldPeriod(client: RaftallyClient): Promise<void> {
   await client.limit({ ...ACME, event: "open", cost: 20, hold: "1h" });
 }
 
-/** These commands also read budgets, or send the field `labels`. */
-export async function expectCommandsWithoutBudgets(url: string, file: string): Promise<void> {
+export async function expectCommandsToWork(url: string, file: string): Promise<void> {
   const run = (...words: string[]) =>
     raftally([...words, "--url", url, "--token", OPERATOR, "--timeout", "60s"]);
   expect(await run("subject", "acme")).toMatchObject({ exitCode: 0 });

@@ -1,4 +1,4 @@
-/** Requests that meet the rules of cluster versions 11 to 13, and the result of each before and after the cluster has version 13. */
+/** Requests that meet the rules since cluster version 11, and the result of each before and after the cluster has the newest version. */
 
 import { expect } from "vitest";
 import { send, succeed } from "./every-feature.ts";
@@ -55,71 +55,63 @@ const summarizeNotices: Rule["summarize"] = ({ notices }, subject) =>
 
 function rule(
   name: string,
-  mixed: string,
-  after: string,
+  result: string | Pick<Rule, "mixed" | "after">,
   requests: Rule["requests"],
   summarize: Rule["summarize"] = () => "ok",
 ): Rule {
-  return { name, mixed, after, requests, summarize };
+  const results = typeof result === "string" ? { mixed: result, after: result } : result;
+  return { name, ...results, requests, summarize };
 }
 
 export const RULES: readonly Rule[] = [
-  rule("a late event", "EVENT_TOO_LATE", "EVENT_TOO_LATE", (s) => [usage(s, { at: inDays(-800) })]),
-  rule("a null amount", "INVALID_BODY", "INVALID_BODY", (s) => [usage(s, { by: null })]),
-  rule("a refund without a time", "INVALID_BODY", "INVALID_BODY", (s) => [usage(s, { by: -1 })]),
-  rule("a settlement without an amount", "EVENT_CONFLICT", "EVENT_CONFLICT", (s) => [
+  rule("a late event", "EVENT_TOO_LATE", (s) => [usage(s, { at: inDays(-800) })]),
+  rule("a null amount", "INVALID_BODY", (s) => [usage(s, { by: null })]),
+  rule("a refund without a time", "INVALID_BODY", (s) => [usage(s, { by: -1 })]),
+  rule("a settlement without an amount", "EVENT_CONFLICT", (s) => [
     ["POST /v1/limit", { policy: "quota", subject: s, cost: 40, event: "e", hold: "1h" }],
     usage(s, {}),
   ]),
-  rule("a refund beyond the usage", "EVENT_CONFLICT", "EVENT_CONFLICT", (s) => [
-    usage(s, { by: -1, at: inDays(0) }),
-  ]),
-  rule("an event of next week", "EVENT_CONFLICT", "EVENT_CONFLICT", (s) => [usage(s, { at: inDays(7) })]),
-  rule("a deleted period", "POLICY_CONFLICT", "POLICY_CONFLICT", (s) => [
-    usage(s, {}),
-    [`DELETE /v1/counters/${periodKey(s)}`],
-  ]),
-  rule("a raised expiry", "ok", "ok", (s) => [
+  rule("a refund beyond the usage", "EVENT_CONFLICT", (s) => [usage(s, { by: -1, at: inDays(0) })]),
+  rule("an event of next week", "EVENT_CONFLICT", (s) => [usage(s, { at: inDays(7) })]),
+  rule("a deleted period", "POLICY_CONFLICT", (s) => [usage(s, {}), [`DELETE /v1/counters/${periodKey(s)}`]]),
+  rule("a raised expiry", "ok", (s) => [
     [`PUT /v1/policies/${s}`, { max: 9, per: "day", expires: "9d" }],
     ["POST /v1/usage", { policy: s, subject: s, event: "e" }],
     [`PATCH /v1/policies/${s}`, { expires: "90d" }],
   ]),
-  rule("a trial with an anchor", "ok", "ok", (s) => [
+  rule("a trial with an anchor", "ok", (s) => [
     usage(s, {}),
     assign(s, { plan: "pro", anchor: inDays(0), next: { plan: null, from: inDays(30), anchor: inDays(30) } }),
     usage(s, { event: "f" }),
   ]),
-  rule("a repeated plan", "PLAN_CONFLICT", "PLAN_CONFLICT", (s) => [
+  rule("a repeated plan", "PLAN_CONFLICT", (s) => [
     assign(s, { plan: "pro", next: { plan: null, from: inDays(9) } }),
     assign(s, { plan: "pro" }),
   ]),
-  rule("a lowered limit", "ok", "ok", (s) => [
+  rule("a lowered limit", "ok", (s) => [
     usage(s, { by: 60 }),
     [`PUT /v1/policies/quota/subjects/${s}`, { max: 50 }],
     usage(s, { event: "f" }),
   ]),
-  rule("a returning customer", "ok", "ok", (s) => [
+  rule("a returning customer", "ok", (s) => [
     usage(s, {}),
     [`DELETE /v1/subjects/${s}?force=true`],
     usage(s, {}),
   ]),
-  rule("a dated grant", "ok", "ok", (s) => [
+  rule("a dated grant", "ok", (s) => [
     [`PUT /v1/policies/quota/subjects/${s}/grants/g`, { amount: 5, asOf: inDays(-1) }],
   ]),
-  rule("a hold with another amount", "EVENT_CONFLICT", "EVENT_CONFLICT", (s) => [hold(s, 2), hold(s, 3)]),
-  rule("a set over holds", "COUNTER_HAS_HOLDS", "COUNTER_HAS_HOLDS", (s) => [
-    hold(s, 2),
-    [`PUT /v1/counters/${s}`, { value: 9 }],
-  ]),
-  rule("a set that includes the holds", "ok", "ok", (s) => [
+  rule("a hold with another amount", "EVENT_CONFLICT", (s) => [hold(s, 2), hold(s, 3)]),
+  rule("a set over holds", "COUNTER_HAS_HOLDS", (s) => [hold(s, 2), [`PUT /v1/counters/${s}`, { value: 9 }]]),
+  rule("a set that includes the holds", "ok", (s) => [
     hold(s, 2),
     [`PUT /v1/counters/${s}`, { value: 9, withoutHolds: false }],
   ]),
-  rule("an event that names a seat", "ok", "ok", (s) => [
+  rule("an event that names a seat", "ok", (s) => [
     ["POST /v1/limit", { policy: "seats", subject: s, event: "e", hold: "forever" }],
     usage(s, { policy: "seats" }),
   ]),
-  rule("a settled excess", "ok", "ok", (s) => {
+  rule("a settled excess", "ok", (s) => {
     const event = { subject: s, event: "e", by: 9 };
     const limits = [{ policy: "quota" }, { policy: "rate" }];
     return [
@@ -135,64 +127,59 @@ export const RULES: readonly Rule[] = [
       ],
     ];
   }),
-  rule("an IPv6 client of a new rate limit", "ok", "ok", (s) => [
+  rule("an IPv6 client of a new rate limit", "ok", (s) => [
     [`PUT /v1/policies/${s}`, { max: 9, window: "1m" }],
     ["POST /v1/limit", { policy: s, subject: "2001:db8:1::7" }],
   ]),
-  rule("the blocked subjects", "ok", "ok", () => [["GET /v1/policies/rate/blocked"]]),
-  rule("concurrent webhooks", "ok", "ok", () => [["PATCH /v1/webhooks/default", { concurrency: 8 }]]),
-  rule("a resume without a pause", "ok", "ok", () => [["DELETE /v1/pause"]]),
-  rule("a redelivered order", "EVENT_CONFLICT", "EVENT_CONFLICT", (s) => [
+  rule("the blocked subjects", "ok", () => [["GET /v1/policies/rate/blocked"]]),
+  rule("concurrent webhooks", "ok", () => [["PATCH /v1/webhooks/default", { concurrency: 8 }]]),
+  rule("a resume without a pause", "ok", () => [["DELETE /v1/pause"]]),
+  rule("a redelivered order", "EVENT_CONFLICT", (s) => [
     hold(s, 2),
     [`POST /v1/counters/${s}/confirm`, { event: "e" }],
     hold(s, 2),
   ]),
-  rule("a redelivered sign-up", "ok", "ok", (s) => [
+  rule("a redelivered sign-up", "ok", (s) => [
     assign(s, { plan: "pro", anchor: inDays(-1) }),
     assign(s, { plan: "pro", anchor: inDays(0) }),
   ]),
-  rule("a redelivered top-up", "ok", "ok", (s) => [
+  rule("a redelivered top-up", "ok", (s) => [
     grant(s, { expires: inDays(90) }),
     grant(s, { expires: inDays(90.0001) }),
   ]),
-  rule("a grant that has expired since its asOf", "ok", "ok", (s) => [
+  rule("a grant that has expired since its asOf", "ok", (s) => [
     grant(s, { asOf: inDays(-2), expires: "1d" }),
   ]),
-  rule("a shortened window", "ok", "ok", (s) => [
+  rule("a shortened window", "ok", (s) => [
     ["POST /v1/limit", { key: s, max: 1, window: "1d" }],
     ["POST /v1/limit", { key: s, max: 1, window: "1h" }],
   ]),
-  rule("an increment of a period", "ok", "ok", (s) => [usage(s, {}), increment(periodKey(s), 200)]),
-  rule("a decrement of a period", "POLICY_CONFLICT", "POLICY_CONFLICT", (s) => [
-    usage(s, {}),
-    increment(periodKey(s), -1),
-  ]),
-  rule("a check's refund without usage", "EVENT_CONFLICT", "EVENT_CONFLICT", (s) => [
+  rule("an increment of a period", "ok", (s) => [usage(s, {}), increment(periodKey(s), 200)]),
+  rule("a decrement of a period", "POLICY_CONFLICT", (s) => [usage(s, {}), increment(periodKey(s), -1)]),
+  rule("a check's refund without usage", "EVENT_CONFLICT", (s) => [
     ["POST /v1/limit", { policy: "quota", subject: s, cost: -1, event: "e" }],
   ]),
-  rule("a typo in lateEvents", "INVALID_BODY", "INVALID_BODY", () => [
-    ["PATCH /v1/policies/quota", { lateEvents: "1s" }],
-  ]),
-  rule("a rebill", "ok", "ok", () => [["POST /v1/policies/quota/rebill"]]),
-  rule("the history of changes", "ok", "ok", () => [["GET /v1/changes"]]),
-  rule("a confirmation of the rest of a hold", "ok", "EVENT_CONFLICT", (s) => [
+  rule("a typo in lateEvents", "INVALID_BODY", () => [["PATCH /v1/policies/quota", { lateEvents: "1s" }]]),
+  rule("a rebill", "ok", () => [["POST /v1/policies/quota/rebill"]]),
+  rule("the history of changes", "ok", () => [["GET /v1/changes"]]),
+  rule("a confirmation of the rest of a hold", "EVENT_CONFLICT", (s) => [
     hold(s, 10),
     [`POST /v1/counters/${s}/confirm`, { event: "e", by: 7 }],
     [`POST /v1/counters/${s}/confirm`, { event: "e", by: 3 }],
   ]),
-  rule("a set of a period without usage", "ok", "POLICY_CONFLICT", (s) => [
+  rule("a set of a period without usage", "POLICY_CONFLICT", (s) => [
     [`PUT /v1/counters/${periodKey(s)}`, { value: -50 }],
   ]),
-  rule("an increment of a period with a TTL", "ok", "ok", (s) => [
+  rule("an increment of a period with a TTL", "ok", (s) => [
     [`POST /v1/counters/${periodKey(s)}/increment`, { expires: "1h" }],
   ]),
-  rule("a paid trial", "ok", "ok", (s) => [
+  rule("a paid trial", "ok", (s) => [
     assign(s, { plan: "pro", anchor: inDays(-1), next: { plan: null, from: inDays(13) } }),
     usage(s, { at: inDays(0.00005) }),
     assign(s, { plan: "pro", anchor: inDays(0), next: null }),
     assign(s, { plan: null, asOf: inDays(0) }),
   ]),
-  rule("a restored override", "UPGRADE_PENDING", "ok", (s) => [
+  rule("a restored override", "ok", (s) => [
     [`PUT /v1/policies/${s}`, { max: 9, per: "month" }],
     ["POST /v1/usage", { policy: s, subject: s, event: "e" }],
     [`DELETE /v1/policies/${s}`],
@@ -200,7 +187,6 @@ export const RULES: readonly Rule[] = [
   ]),
   rule(
     "a known ID at the cap",
-    "UPGRADE_PENDING",
     "allowed at 2",
     (s) => [
       putOwnPolicy(s, { measure: "distinct" }),
@@ -210,7 +196,6 @@ export const RULES: readonly Rule[] = [
   ),
   rule(
     "a reading below the peak",
-    "UPGRADE_PENDING",
     "allowed at 8",
     (s) => [
       putOwnPolicy(s, { max: 10, measure: "peak" }),
@@ -218,12 +203,11 @@ export const RULES: readonly Rule[] = [
     ],
     summarizeCheck,
   ),
-  rule("a new policy with keepEvents", "UPGRADE_PENDING", "ok", (s) => [
+  rule("a new policy with keepEvents", "ok", (s) => [
     putOwnPolicy(s, { lateEvents: "1d", keepEvents: "600d" }),
   ]),
   rule(
     "keepEvents for a stored period",
-    "UPGRADE_PENDING",
     "1 dropped",
     (s) => [
       putOwnPolicy(s, { per: "day" }),
@@ -236,7 +220,6 @@ export const RULES: readonly Rule[] = [
   rule(
     "a shortened expiry without keepEvents",
     "1 removed",
-    "1 removed",
     (s) => [
       putOwnPolicy(s, { per: "day" }),
       usage(s, { policy: s, at: inDays(-9) }),
@@ -247,7 +230,6 @@ export const RULES: readonly Rule[] = [
   ),
   rule(
     "the notice of a refusal",
-    "threshold",
     "threshold, refused",
     (s) => [
       putOwnPolicy(s, { notifyAt: [100] }),
@@ -256,19 +238,16 @@ export const RULES: readonly Rule[] = [
     ],
     summarizeNotices,
   ),
-  rule("a policy with labels", "UPGRADE_PENDING", "ok", (s) => [putOwnPolicy(s, { labels: ["project"] })]),
-  rule("a usage event with labels", "UPGRADE_PENDING", "ok", (s) => [
-    usage(s, { labels: { project: "web" } }),
-  ]),
-  rule("a check with labels", "UPGRADE_PENDING", "ok", (s) => [
+  rule("a policy with labels", "ok", (s) => [putOwnPolicy(s, { labels: ["project"] })]),
+  rule("a usage event with labels", "ok", (s) => [usage(s, { labels: { project: "web" } })]),
+  rule("a check with labels", "ok", (s) => [
     ["POST /v1/limit", { policy: "quota", subject: s, labels: { project: "web" } }],
   ]),
-  rule("a check with an empty set of labels", "ok", "ok", (s) => [
+  rule("a check with an empty set of labels", "ok", (s) => [
     ["POST /v1/limit", { policy: "quota", subject: s, labels: {} }],
   ]),
   rule(
     "a spent budget",
-    "UPGRADE_PENDING",
     "refused at 1",
     (s) => [
       putOwnPolicy(s, {}),
@@ -278,10 +257,8 @@ export const RULES: readonly Rule[] = [
     ],
     summarizeCheck,
   ),
-  rule("a deleted budget", "UPGRADE_PENDING", "ok", (s) => [
-    [`DELETE /v1/policies/quota/subjects/${s}/budgets/total`],
-  ]),
-  rule("a webhook by a label's name", "UPGRADE_PENDING", "ok", () => [
+  rule("a deleted budget", "ok", (s) => [[`DELETE /v1/policies/quota/subjects/${s}/budgets/total`]]),
+  rule("a webhook by a label's name", "ok", () => [
     ["PATCH /v1/webhooks/default", { groupBy: "labels.project" }],
   ]),
 ];

@@ -95,7 +95,7 @@ export function scriptedDriver(script: Script): NodeDriver {
     reducer: reducer as unknown as NodeReducer,
     store: { checkLog: async () => undefined, load: createStateLoad(), ...store } as NodeStore,
     own: OWN,
-    wantsVote: () => false,
+    wantsVote: false,
     onLaterVersion: () => Promise.resolve(),
     transport: { setPeers: () => undefined, send: onSend } as unknown as Transport,
     hints: new Map(),

@@ -42,7 +42,6 @@ async function answer(
 ): Promise<{ answer: JoinReply; changes: MembershipRequest[] }> {
   const changes: MembershipRequest[] = [];
   const handler = new JoinHandler({
-    isUpgraded: () => false,
     clusterId: "counters",
     self: ONE,
     known: () => ({ committedConfiguration: CONFIGURATION, configuration: CONFIGURATION, leader }),
@@ -62,14 +61,14 @@ it("adds an unknown node that asks to join as a learner, and returns the member 
     result: { kind: "changed", configuration, index: 7 },
   });
   expect(given.changes).toEqual([{ kind: "add", member: memberNamed("n3") }]);
-  expect(given.answer).toEqual({ kind: "member", clusterId: "counters", members });
+  expect(given.answer).toEqual({ kind: "member", clusterId: "counters", members, isUpgraded: true });
 });
 
 it("returns the member list to an existing member without a membership change, even with no leader", async () => {
   for (const leader of [ONE, TWO, undefined]) {
     const given = await answer(request("n2", { ask: "wait" }), { leader });
     expect(given).toEqual({
-      answer: { kind: "member", clusterId: "counters", members: CONFIGURATION.members },
+      answer: { kind: "member", clusterId: "counters", members: CONFIGURATION.members, isUpgraded: true },
       changes: [],
     });
   }

@@ -30,7 +30,7 @@ class World {
   constructor(own: Member = OWN, wantsVote = false) {
     this.subject = new Peers({
       own,
-      wantsVote: () => wantsVote,
+      wantsVote,
       hints: new Map([
         [nodeId("n2"), "n2:1"],
         [nodeId("n3"), "moved:1"],

@@ -51,7 +51,7 @@ it("sends a write's response before it passes the entry to the state machine, if
       clusterId: "test",
       reducer,
       own,
-      wantsVote: () => false,
+      wantsVote: false,
       hints: new Map(),
       totals: EMPTY_TOTALS,
       digests: [],

@@ -28,7 +28,7 @@ export const RELEASE_1_0_1: Release = { version: "1.0.1", commit: "b2f1440d", cl
 export const RELEASE_1_1: Release = { version: "1.1.0", commit: "11529a61", clusterVersion: 10 };
 export const RELEASE_2_0: Release = { version: "2.0.0", commit: "3ebdf1ff", clusterVersion: 11 };
 export const RELEASE_3_0: Release = { version: "3.0.0", commit: "2ff9a2a4", clusterVersion: 12 };
-const RELEASE_4_0: Release = { version: "4.0.0", commit: "a599455f", clusterVersion: 13 };
+export const RELEASE_4_0: Release = { version: "4.0.0", commit: "a599455f", clusterVersion: 13 };
 export const RELEASES: readonly Release[] = [
   RELEASE_0_1,
   RELEASE_0_2,

@@ -1,7 +1,7 @@
 /** The budgets of the file that `raftally policy export` writes and `raftally policy apply` reads. */
 
 import { PAGE_MAX, TOTAL_BUDGET } from "../../base/index.ts";
-import { type BudgetSettings, type Policy, type RaftallyClient, Refused } from "../../client/index.ts";
+import type { BudgetSettings, Policy, RaftallyClient } from "../../client/index.ts";
 import { omitUndefined, printable, StartRefusal } from "../shared/index.ts";
 import { DRY_RUN, formatFields, naming, type Step, toChunks, unlessRefused } from "./apply-steps.ts";
 import { formatTarget, type Settings } from "./policy-changes.ts";
@@ -32,15 +32,6 @@ export function findBudgetConflict(
   return `the policy's "labels" do not list ${name}`;
 }
 
-/** During an upgrade, and on a node of 3.0.0, no subject has a budget yet. */
-export function unlessTooOld<T>(read: Promise<T>): Promise<T | undefined> {
-  return read.catch((error: unknown) =>
-    error instanceof Refused && ["UPGRADE_PENDING", "ROUTE_NOT_FOUND"].includes(error.code)
-      ? undefined
-      : Promise.reject(error),
-  );
-}
-
 export async function readPolicyBudgets(
   { budgets }: RaftallyClient,
   policy: string,
@@ -48,10 +39,10 @@ export async function readPolicyBudgets(
   const stored = new Map<string, Map<string, Settings>>();
   let cursor: string | undefined;
   do {
-    const page = await unlessTooOld(budgets.ofPolicy(policy, { limit: PAGE_MAX, cursor }));
-    for (const { subject, name, ...settings } of page?.budgets ?? [])
+    const page = await budgets.ofPolicy(policy, { limit: PAGE_MAX, cursor });
+    for (const { subject, name, ...settings } of page.budgets)
       stored.getOrInsertComputed(subject, () => new Map()).set(name, settings);
-    cursor = page?.cursor;
+    cursor = page.cursor;
   } while (cursor !== undefined);
   return stored;
 }

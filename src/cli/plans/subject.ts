@@ -11,7 +11,6 @@ import {
   type UsageRow,
 } from "../../client/index.ts";
 import { LONGEST_PERIOD_MS, type PeriodUnit } from "../../state-machine/index.ts";
-import { unlessTooOld } from "../limiter/budget-apply.ts";
 import { formatMeasure } from "../limiter/measures.ts";
 import { formatAssignment } from "../limiter/policy-changes.ts";
 import {
@@ -30,9 +29,7 @@ const BUDGETS_MAX = 20;
 
 /** Reads the first budgets by name. `total` sorts after most labels, so it comes from the limit. */
 async function readBudgets({ budgets }: RaftallyClient, { policy, subject, measure, budget }: SubjectLimit) {
-  const page = measure
-    ? undefined
-    : await unlessTooOld(budgets.page(policy, subject, { limit: BUDGETS_MAX }));
+  const page = measure ? undefined : await budgets.page(policy, subject, { limit: BUDGETS_MAX });
   const listed: Budget[] = [...(page?.budgets ?? [])];
   if (budget !== undefined && !listed.some(({ name }) => name === budget.name)) {
     const { allowed, ...total } = budget;

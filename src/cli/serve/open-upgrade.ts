@@ -3,15 +3,9 @@
  * would continue through all nodes.
  */
 
-import { setTimeout as sleep } from "node:timers/promises";
 import { SECRET_STRANGERS_VERSION, STRANGERS_VERSION } from "../../base/index.ts";
-import { accessOf } from "../../node/access/index.ts";
-import { hasReachedVersion, loadIdentity, wasOpenBefore } from "../../node/index.ts";
-import type { NodeService } from "../../node/service/index.ts";
+import { wasOpenBefore } from "../../node/index.ts";
 import { StartRefusal } from "../shared/index.ts";
-
-/** The pause after a failed read of the access rules, in ms. */
-const RETRY_MS = 200;
 
 const ROLLBACK = "The previous release can still use the data directory.";
 
@@ -38,28 +32,4 @@ export async function checkStoredAccess(
     if (await wasOpenBefore(data, SECRET_STRANGERS_VERSION)) throw new StartRefusal(LOCKS_OUT_EVERYBODY);
   } else if (beyondLoopback && (await wasOpenBefore(data, STRANGERS_VERSION)))
     throw new StartRefusal(LOCKS_OUT_OTHER_MACHINES);
-}
-
-/**
- * Checks the cluster's current rules for a running node that has a secret and no `--anonymous-from`. The data directory
- * lacks these rules if the node has just joined, or was down while they changed. Waits until the node has caught up.
- * @throws {StartRefusal} (rejects) if the cluster is open, and its upgrade is unfinished.
- */
-export async function checkCurrentAccess(
-  data: string,
-  service: Pick<NodeService, "read" | "cluster">,
-  signal: AbortSignal,
-): Promise<void> {
-  const identity = await loadIdentity(data);
-  if (identity === undefined || hasReachedVersion(identity, SECRET_STRANGERS_VERSION)) return;
-  while (!signal.aborted) {
-    const result = await service.read({ kind: "settings" }, "linearizable");
-    if (result.kind !== "failed" && result.answer.kind === "settings") {
-      const isOpen = accessOf(result.answer.settings).anyone === undefined;
-      if (isOpen && service.cluster.view.clusterVersion < SECRET_STRANGERS_VERSION)
-        throw new StartRefusal(LOCKS_OUT_EVERYBODY);
-      return;
-    }
-    await sleep(RETRY_MS, undefined, { ref: false });
-  }
 }

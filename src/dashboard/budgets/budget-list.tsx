@@ -3,7 +3,7 @@
 import type { VNode } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
 import { visible } from "../../base/index.ts";
-import { type Budget, type BudgetPage, Refused, type SubjectLimit } from "../../client/index.ts";
+import type { Budget, BudgetPage, SubjectLimit } from "../../client/index.ts";
 import { ReadStatus } from "../app/read-status.tsx";
 import { Table } from "../app/table.tsx";
 import { usePages } from "../counters/use-pages.tsx";
@@ -30,21 +30,15 @@ interface BudgetListProps {
 /** A dialog keeps the budget that it has opened with, even if a poll finds it changed or deleted. */
 type Change = { readonly kind: "add" } | { readonly kind: "edit" | "delete"; readonly budget: Budget };
 
-/** During an upgrade, a node of 3.0.0 lacks the route, and no budget can exist yet. */
-function ignoreUpgrade(error: unknown): null {
-  if (error instanceof Refused && error.code === "ROUTE_NOT_FOUND") return null;
-  throw error;
-}
-
 export function BudgetList({ limit, listed, mayChange, revision, onSettled }: BudgetListProps): VNode | null {
   const { policy, subject } = limit;
   const [change, setChange] = useState<Change>();
   const [outcome, onDone] = useState<string>();
   const [search, setSearch] = useState("");
   const name = parseBudgetName(search);
-  const [all, pager] = usePages<BudgetPage | null>(
+  const [all, pager] = usePages<BudgetPage>(
     { label: `Pages of budgets of ${policy}`, revision, intervalMs: POLL_MS, size: PAGE_SIZE },
-    ({ budgets }, options) => budgets.page(policy, subject, options).catch(ignoreUpgrade),
+    ({ budgets }, options) => budgets.page(policy, subject, options),
   );
   const [found, refreshFound] = useRead({
     id: name,
@@ -54,7 +48,7 @@ export function BudgetList({ limit, listed, mayChange, revision, onSettled }: Bu
   useLayoutEffect(refreshFound, [revision]);
   const read = name === undefined ? all : found;
   const isEmpty = !all.data?.budgets.length && !pager && all.error === undefined;
-  if (all.data === null || (isEmpty && !mayChange)) return null;
+  if (isEmpty && !mayChange) return null;
   const dialog = { limit, onDone, onSettled, onClose: () => setChange(undefined) };
   return (
     <div class="budgets">

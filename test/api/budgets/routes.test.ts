@@ -1,9 +1,9 @@
 /** Storing, listing and deleting budgets, and the policy's list of names. */
 
 import { describe, expect, it } from "vitest";
-import { formatChangeRecord, LABELS_VERSION } from "../../../src/base/index.ts";
+import { formatChangeRecord } from "../../../src/base/index.ts";
 import { BUDGETS, BudgetBench } from "../kits/budget-kit.ts";
-import { AS_OPERATOR, expectRefusal } from "../kits/kit.ts";
+import { expectRefusal } from "../kits/kit.ts";
 import type { Fields } from "../kits/limit-kit.ts";
 
 const MONTHLY = { max: 100, per: "month" };
@@ -257,38 +257,10 @@ describe("the labels of a policy", () => {
   });
 });
 
-describe("before the cluster has the version with labels", () => {
-  const CHECK = { policy: "tokens", subject: "acme" };
-  const LABELLED = { ...CHECK, labels: { key: "k1" } };
-
-  async function startOld(): Promise<BudgetBench> {
-    const api = new BudgetBench();
-    api.service.setVersion(LABELS_VERSION - 1);
-    await api.put("tokens", MONTHLY);
-    return api;
-  }
-
-  it.for<[string, string, object?]>([
-    ["PUT", `${BUDGETS}/total`, { max: 1 }],
-    ["PUT", `${BUDGETS}/total?dryRun=true`, { max: 1 }],
-    ["DELETE", `${BUDGETS}/total`],
-    ["PATCH", "/v1/policies/tokens", { labels: ["key"] }],
-    ["PUT", "/v1/policies/tokens", { ...MONTHLY, labels: ["key"] }],
-    ["PATCH", "/v1/policies/tokens?dryRun=true", { labels: ["key"] }],
-    ["POST", "/v1/limit", LABELLED],
-    ["POST", "/v1/usage", { ...LABELLED, event: "e" }],
-    ["POST", "/v1/webhooks", { url: "http://127.0.0.1:1/", groupBy: "labels.key" }],
-  ])("%s %s gets UPGRADE_PENDING", async ([method, path, body]) => {
-    await expectRefusal(await (await startOld()).send(method, path, body, AS_OPERATOR), "UPGRADE_PENDING");
-  });
-
-  it("requests with empty labels are served, and so are reads", async () => {
-    const api = await startOld();
-    for (const labels of [{}, null])
-      expect(await api.limit({ ...CHECK, labels })).toMatchObject({ allowed: true });
-    await api.put("tokens", { ...MONTHLY, labels: [] });
-    expect(await api.limit({ ...LABELLED, dryRun: true })).toMatchObject({ allowed: true });
-    expect(await api.budgets()).toEqual([]);
-    expect(await api.parts()).toEqual({ null: 2 });
-  });
+it("a check or a policy with empty labels is served as one without labels", async () => {
+  const api = new BudgetBench();
+  await api.put("tokens", { ...MONTHLY, labels: [] });
+  for (const labels of [{}, null])
+    expect(await api.limit({ policy: "tokens", subject: "acme", labels })).toMatchObject({ allowed: true });
+  expect(await api.parts()).toEqual({ null: 2 });
 });

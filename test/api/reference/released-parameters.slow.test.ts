@@ -14,9 +14,6 @@ async function loadDocument(commit: string): Promise<OpenApiDocument> {
   return openApiDocument("0", ROUTES);
 }
 
-/** The last parameters of their routes in the latest release, which the upgrade notes list as removed. */
-const REMOVED: Readonly<Record<string, string>> = { "GET /v1/notices": "query include" };
-
 /** By method and path. */
 function listParameters({ paths }: OpenApiDocument): Map<string, string[]> {
   return new Map(
@@ -34,7 +31,6 @@ it("each route's OpenAPI parameters are still in the order of the latest release
   const released = listParameters(await loadDocument(LATEST_RELEASE.commit));
   const current = listParameters(DOCUMENT);
   expect(released.has("POST /v1/counters/{key}/increment")).toBe(true);
-  for (const [route, name] of Object.entries(REMOVED)) expect(released.get(route)?.pop()).toBe(name);
   const moved = [...released].filter(
     ([route, names]) => current.has(route) && names.some((name, at) => current.get(route)?.[at] !== name),
   );

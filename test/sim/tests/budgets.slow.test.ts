@@ -6,8 +6,9 @@ import { BUDGET_EVENTS } from "../checkers/budgets-hold.ts";
 import { World } from "../engine/world.ts";
 import { calm } from "../tool/features.ts";
 import { range } from "./batch.ts";
+import { hasSpannedUpgrade } from "./upgrade.ts";
 
-/** The cluster reaches version 13 after a quarter of the run. Nodes evict their rows, and catch up from snapshots. */
+/** The cluster reaches the newest version after a quarter of the run. Nodes evict their rows, and catch up from snapshots. */
 const PROFILE = {
   ...{ nodes: 3, clients: 1, thinkMs: 100, delayMs: 1, diskMs: 1, faultyMs: 3_000, upgradeMs: 800 },
   ...{ limiters: 1, billers: 1, budgets: true, crashEveryMs: 1_000, transferEveryMs: 800 },
@@ -16,7 +17,7 @@ const PROFILE = {
   node: { ...NODE_SETTINGS, snapshotEntries: 10, snapshotBytesMax: 2_000 },
 };
 
-it("no check exceeds a budget, and labels match the reference model through crashes, in logs of cluster versions 12 and 13", {
+it("no check exceeds a budget, and labels match the reference model through crashes and an upgrade", {
   timeout: 300_000,
 }, () => {
   const missing = new Set<string>([...BUDGET_CASES, ...BUDGET_EVENTS, "snapshots installed"]);
@@ -26,8 +27,7 @@ it("no check exceeds a budget, and labels match the reference model through cras
     const drawn = new World(seed, { length: "short" }).profile;
     const world = new World(seed, { length: "short", profile: { ...calm(drawn), ...PROFILE } });
     if (world.run().coverage.installs > 0) missing.delete("snapshots installed");
-    const formats = [11, 12].filter((format) => world.modelCases.has(`entries of payload format ${format}`));
-    if (formats.length === 2) for (const name of world.modelCases) missing.delete(name);
+    if (hasSpannedUpgrade(world)) for (const name of world.modelCases) missing.delete(name);
   }
   expect([...missing], "never happened").toEqual([]);
 });

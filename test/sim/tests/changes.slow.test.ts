@@ -5,13 +5,13 @@ import { World } from "../engine/world.ts";
 import { calm } from "../tool/features.ts";
 import { range } from "./batch.ts";
 
-/** The cluster reaches version 13 after a third of the run. */
+/** The cluster reaches the newest version after a third of the run. */
 const PROFILE = {
   ...{ nodes: 3, clients: 2, thinkMs: 100, delayMs: 1, diskMs: 1, faultyMs: 6_000, upgradeMs: 2_000 },
   ...{ limiters: 1, billers: 1, authors: true, crashEveryMs: 1_500, transferEveryMs: 800 },
 };
 
-it("each change has one record with its author through crashes, in logs of cluster versions 12 and 13", {
+it("each change has one record with its author through crashes and an upgrade", {
   timeout: 300_000,
 }, () => {
   const cases = collectChangeCases(() => {

@@ -4,14 +4,15 @@ import { sized } from "../../support/cases.ts";
 import { World } from "../engine/world.ts";
 import { calm } from "../tool/features.ts";
 import { range } from "./batch.ts";
+import { hasSpannedUpgrade } from "./upgrade.ts";
 
-/** The cluster reaches version 13 after a third of the run. */
+/** The cluster reaches the newest version after a third of the run. */
 const PROFILE = {
   ...{ nodes: 3, clients: 2, thinkMs: 100, delayMs: 1, diskMs: 1, faultyMs: 6_000, upgradeMs: 2_000 },
   ...{ limiters: 1, billers: 1, safeDefaults: true, crashEveryMs: 1_500, transferEveryMs: 800 },
 };
 
-it("billing matches the reference model in logs of cluster versions 12 and 13, and reaches the rules of version 11", {
+it("billing matches the reference model through an upgrade, and reaches the rules of version 11", {
   timeout: 300_000,
 }, () => {
   const seen = new Set<string>();
@@ -19,8 +20,7 @@ it("billing matches the reference model in logs of cluster versions 12 and 13, a
     const drawn = new World(seed, { length: "short" }).profile;
     const world = new World(seed, { length: "short", profile: { ...calm(drawn), ...PROFILE } });
     world.run();
-    const formats = [11, 12].filter((format) => world.modelCases.has(`entries of payload format ${format}`));
-    if (formats.length === 2) for (const name of world.modelCases) seen.add(name);
+    if (hasSpannedUpgrade(world)) for (const name of world.modelCases) seen.add(name);
   }
   expect(
     SAFE_DEFAULT_CASES.filter((name) => !seen.has(name)),

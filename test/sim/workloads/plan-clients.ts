@@ -36,7 +36,7 @@ export class PlanClients {
   readonly #slips: SlipDrawer | undefined;
   readonly #measures: MeasureDrawer | undefined;
   readonly #budgets: BudgetDrawer | undefined;
-  /** Shows that the cluster has version 13, and so accepts labels. */
+  /** Calls have no labels before the first budget, so that budgets also meet older usage. */
   #hasBudgets = false;
   /** Shows that the cluster has version 12. A run lasts less than a day, so an earlier check would store the only period. */
   #hasRebilled = false;

@@ -5,7 +5,6 @@
  *     result  [updated, removed, dropped?]
  */
 
-import { MEASURES_VERSION } from "../../../base/index.ts";
 import * as wire from "../../storage/encoding/wire.ts";
 import type { StoredPeriod } from "../../storage/period-rows/types.ts";
 import { decodePolicyName } from "../../storage/rules/codec.ts";
@@ -75,7 +74,6 @@ export function applyExpiryNeeds(policy: string): Access<never>[] {
 
 export const APPLY_EXPIRY: Definition<ApplyExpiry> = {
   tags: [TAG],
-  version: ({ dropsEvents }) => (dropsEvents ? MEASURES_VERSION : 0),
   bytes: periodListBytes,
   textProblem: periodListProblem,
   ...tupleCodec<ApplyExpiry>(

@@ -5,7 +5,7 @@
  *     result  [hasChanged, before?, after?]
  */
 
-import { KEPT_THRESHOLDS_VERSION, LABELS_VERSION } from "../../../base/index.ts";
+import { KEPT_THRESHOLDS_VERSION } from "../../../base/index.ts";
 import { budgetNameProblem } from "../../labels.ts";
 import { badKey } from "../../storage/encoding/fields.ts";
 import { optional } from "../../storage/encoding/tuple.ts";
@@ -38,7 +38,7 @@ const SHOWN = optional(SHOWN_BUDGET);
 
 export const BUDGET: Definition<PutBudget> = {
   tags: [TAG],
-  version: ({ keepsNotifyAt }) => (keepsNotifyAt ? KEPT_THRESHOLDS_VERSION : LABELS_VERSION),
+  version: ({ keepsNotifyAt }) => (keepsNotifyAt ? KEPT_THRESHOLDS_VERSION : 0),
   bytes: ({ subject, name, address = "", settings }) =>
     FIXED_BYTES + utf8Bytes(subject + name + address + (settings?.fullSubject ?? "")),
   textProblem: ({ policy, subject, settings }) =>

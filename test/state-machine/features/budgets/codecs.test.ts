@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { INT64_MAX, LABEL_NAME, LABELS_VERSION } from "../../../../src/base/index.ts";
+import { INT64_MAX, LABEL_NAME } from "../../../../src/base/index.ts";
 import { fingerprintOf } from "../../../../src/state-machine/entries/operations/all.ts";
 import { decodeOutcome, encodeOutcome } from "../../../../src/state-machine/entries/retries/outcome-codec.ts";
 import {
@@ -60,13 +60,12 @@ const anyOperation: fc.Arbitrary<Operation> = fc.oneof(
 );
 
 describe("an operation with labels or a budget", () => {
-  it("survives its encoding, stays within its estimated size, and needs cluster version 13", async () => {
+  it("survives its encoding, and stays within its estimated size", async () => {
     const property = fc.property(anyOperation, (operation) => {
       const bytes = packOperation(operation);
       expect(unpackOperation(bytes)).toEqual(operation);
       expect(bytes.length).toBeLessThanOrEqual(definitionOf(operation).bytes(operation));
       expect(commandProblem({ operation })).toBeUndefined();
-      expect(commandVersion({ operation })).toBe(LABELS_VERSION);
     });
     await fc.assert(property, SEEDED);
   });

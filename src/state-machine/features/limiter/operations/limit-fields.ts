@@ -1,6 +1,5 @@
 /** The fields of a check's limits, and the validation, size, fingerprint, cluster version and encoding that follow from them. */
 
-import { LABELS_VERSION } from "../../../../base/index.ts";
 import { badId } from "../../../storage/encoding/fields.ts";
 import { decodeRequestedLabels } from "../../../storage/encoding/label-codec.ts";
 import * as wire from "../../../storage/encoding/wire.ts";
@@ -151,7 +150,7 @@ const FIELDS: { readonly [Name in FieldName]: Field<NonNullable<Fields[Name]>> }
     bytes: { count: (labels) => 1 + sumBytes(labels, (label) => 2 + utf8Bytes(label)) },
     // A label has no control characters.
     fingerprint: { pass: 2, part: (labels) => ` ${labels.join("\n")}` },
-    version: LABELS_VERSION,
+    version: 0,
     wire: {
       form: "extension",
       encode: (labels, previous) => labels === previous?.labels || labels,

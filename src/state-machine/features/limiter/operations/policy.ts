@@ -10,7 +10,6 @@
  *     result  [overrides, startsPeriod, before?, after?]
  */
 
-import { LABELS_VERSION, MEASURES_VERSION, RESTORED_OVERRIDES_VERSION } from "../../../../base/index.ts";
 import { badKey, decodeMs } from "../../../storage/encoding/fields.ts";
 import {
   decodeCount,
@@ -74,20 +73,12 @@ function settingsBytes(operation: PutPolicy | PutOverride): number {
   return isExtended(operation) ? 2 * SETTINGS_BYTES : SETTINGS_BYTES;
 }
 
-function hasMeasuresField({ settings, patch = {} }: PutPolicy): boolean {
-  return (
-    (settings?.measure ?? settings?.keepEventsMs) !== undefined || "measure" in patch || "keepEvents" in patch
-  );
-}
-
 function hasLabels({ settings, requested, patch = {} }: PutPolicy): boolean {
   return (settings?.labels ?? requested?.labels) !== undefined || "labels" in patch;
 }
 
 export const POLICY: Definition<PutPolicy> = {
   tags: [POLICY_TAG, EXTENDED_POLICY_TAG],
-  version: (operation) =>
-    Math.max(hasMeasuresField(operation) ? MEASURES_VERSION : 0, hasLabels(operation) ? LABELS_VERSION : 0),
   bytes: (operation) => settingsBytes(operation) + (hasLabels(operation) ? LABELS_BYTES : 0),
   textProblem: () => undefined,
   ...tupleCodec<PutPolicy>(
@@ -126,7 +117,6 @@ export const POLICY: Definition<PutPolicy> = {
 
 export const OVERRIDE: Definition<PutOverride> = {
   tags: [OVERRIDE_TAG, EXTENDED_OVERRIDE_TAG, RESOLVED_OVERRIDE_TAG, RESTORED_OVERRIDE_TAG],
-  version: ({ deletedUnit }) => (deletedUnit === undefined ? 0 : RESTORED_OVERRIDES_VERSION),
   bytes: (operation) =>
     settingsBytes(operation) +
     (operation.resolved ? RESOLVED_ANCHOR_BYTES : 0) +
