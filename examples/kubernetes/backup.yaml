@@ -39,7 +39,7 @@ spec:
       containers:
         - name: backup
           # Use the same image as in raftally.yaml.
-          image: raftally:4.0.0
+          image: raftally:5.0.0
           args: [backup, /backups, --every, 6h, --keep, "28"]
           env:
             # The schedule polls these nodes in turn. With a certificate, change the URLs to https.

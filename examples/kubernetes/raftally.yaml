@@ -110,7 +110,7 @@ spec:
       containers:
         - name: raftally
           # Build this image from the Dockerfile in this repository, and push it to your registry.
-          image: raftally:4.0.0
+          image: raftally:5.0.0
           command:
             - /bin/sh
             - -c

@@ -18,7 +18,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: raftally
-      image: raftally:4.0.0
+      image: raftally:5.0.0
       command: [sleep, infinity]
       securityContext:
         allowPrivilegeEscalation: false

@@ -266,7 +266,7 @@ function damageLog(machine: string): void {
 }
 
 /** What `npm start` prints. */
-const LAUNCHED = `raftally 4.0.0: created a cluster of 3 in ./data
+const LAUNCHED = `raftally 5.0.0: created a cluster of 3 in ./data
 
   node  role      url                      pid
   n1    follower  http://127.0.0.1:4000  13530
