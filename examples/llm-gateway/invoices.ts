@@ -6,7 +6,12 @@
 import { existsSync } from "node:fs";
 import { mkdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { printExact, type RaftallyClient, type UsageRow } from "../../src/client/index.ts";
+import {
+  type LeftOutCounter,
+  printExact,
+  type RaftallyClient,
+  type UsageRow,
+} from "../../src/client/index.ts";
 import { writeDurably } from "./files.ts";
 import { roundToCents } from "./prices.ts";
 
@@ -20,8 +25,8 @@ export interface InvoiceJob {
 
 export interface InvoiceRun {
   readonly numbers: readonly bigint[];
-  /** The counters under the policy's prefix that belong to none of its periods, and got no invoice. */
-  readonly leftOut: number;
+  /** The counters with another `per` or `anchor` than their customer's. They have no invoice, and no later run names them. */
+  readonly leftOut: readonly LeftOutCounter[];
   /** Every period that closed before this timestamp has its invoice. */
   readonly closedTo: string;
 }
@@ -36,21 +41,29 @@ export async function writeInvoices(job: InvoiceJob): Promise<InvoiceRun> {
   const checkpoint = join(directory, "checkpoint");
   const closedFrom = existsSync(checkpoint) ? await readFile(checkpoint, "utf8") : BEGINNING;
   const numbers: bigint[] = [];
+  const leftOut: LeftOutCounter[] = [];
   let expired: string | undefined;
-  let [closedTo, leftOut] = [closedFrom, 0];
+  let closedTo = closedFrom;
   let cursor: string | undefined;
   do {
     // A row has up to 1,000 parts, which is enough for models, but may not be for keys.
     const page = await client.usage.page({ policy, closedFrom, groupBy: "labels.model", limit, cursor });
     for (const row of page.usage) numbers.push(await writeInvoice(job, row));
     expired ??= page.warnings?.find(({ code }) => code === "PERIODS_EXPIRED")?.detail;
-    leftOut += page.leftOut;
+    leftOut.push(...(page.leftOutCounters ?? []));
     closedTo = page.closedTo ?? closedTo;
     cursor = page.cursor;
   } while (cursor !== undefined);
-  if (expired !== undefined) throw new Error(`${expired} To continue, write ${closedTo} to ${checkpoint}.`);
+  if (expired !== undefined) {
+    const advice = `${expired} To continue, write ${closedTo} to ${checkpoint}.`;
+    throw new Error([advice, ...leftOut.map(formatLeftOut)].join("\n"));
+  }
   await writeDurably(checkpoint, closedTo);
   return { numbers, leftOut, closedTo };
+}
+
+export function formatLeftOut({ key, value }: LeftOutCounter): string {
+  return `On no invoice: ${key}, with the value ${value}`;
 }
 
 async function writeInvoice(job: InvoiceJob, row: UsageRow): Promise<bigint> {

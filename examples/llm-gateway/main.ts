@@ -8,7 +8,7 @@ import { buffer } from "node:stream/consumers";
 import { parseArgs } from "node:util";
 import { RaftallyClient } from "../../src/client/index.ts";
 import { createGateway } from "./gateway.ts";
-import { writeInvoices } from "./invoices.ts";
+import { formatLeftOut, writeInvoices } from "./invoices.ts";
 import { fakeModel } from "./model.ts";
 import { sendNotices } from "./notices.ts";
 import { setUp } from "./plans.ts";
@@ -73,8 +73,8 @@ else if (command === "webhooks" && first && STRIPE_SECRET_KEY && STRIPE_WEBHOOK_
   const directory = join(values.data, "invoices");
   const { numbers, leftOut } = await writeInvoices({ client, policy, directory, pageSize: 1_000 });
   for (const number of numbers) console.log(join(directory, `${number}.json`));
-  if (leftOut > 0)
-    console.error(`counters that fit no period of the policy, and have no invoice: ${leftOut}`);
+  for (const counter of leftOut) console.error(formatLeftOut(counter));
+  if (leftOut.length > 0) process.exitCode = 1;
 } else {
   console.error("usage: main.ts COMMAND [--data DIRECTORY] [--port PORT]");
   console.error(

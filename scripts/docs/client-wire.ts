@@ -64,6 +64,7 @@ const DECODED = {
   PlanPhase: RESPONSES.PlanPhase,
   UsagePart: RESPONSES.UsagePart,
   UsageRow: RESPONSES.UsageRow,
+  LeftOutCounter: RESPONSES.LeftOutCounter,
   UsagePage: RESPONSES.UsagePage,
   Rebilled: RESPONSES.GrantChange.shape.rebilled.unwrap(),
   UsageDivision: RESPONSES.UsageDivision,

@@ -235,24 +235,28 @@ describe("raftally usage", () => {
     expect(await out("usage tokens --group-by label --json")).toContain('"used":7,"otherLabels":7}');
   });
 
-  it("with --closed-from exports only the billing periods that have closed, and prints the time to resume from and how many counters it omitted", async () => {
+  it("with --closed-from exports only the billing periods that have closed, names the counters that are on no invoice, prints the time to resume from, and exits with 1", async () => {
     await record(["acme"]);
     await run("incr tokens:acme --per day");
     const closedTo = "2030-04-05T00:00:00.000Z";
     cluster.service.time = Date.parse(closedTo);
     await run("incr tick");
     const file = join(makeFolder(), "usage.csv");
-    expect((await run(`usage tokens ${file} --closed-from ${NOW}`)).error).toBeMessage(
-      "usage: summary",
-      "1 row",
-      file,
-      "1 counter",
-      closedTo,
-    );
+    const key = `tokens:acme:${NOW.slice(0, 10)}`;
+    const first = await run(`usage tokens ${file} --closed-from ${NOW}`);
+    expect(first.exitCode).toBe(1);
+    expect(first.error).toBeMessage("usage: summary", "1 row", file, key, "1 counter", closedTo);
+    const next = await run(`usage tokens --closed-from ${closedTo}`);
+    expect([next.exitCode, next.error.includes(key)]).toEqual([0, false]);
     expect(readFileSync(file, "utf8")).toMatch(/^subject,.*\nacme,.*,true,.*\n$/);
     expect(await run(`usage tokens ${file}`)).toMatchObject({ exitCode: 1 });
-    const { out: row, error } = await run(`usage tokens --closed-to ${closedTo} --json`);
-    expect([JSON.parse(row).used, JSON.parse(error)]).toEqual([-7, { rows: 1, leftOut: 1, closedTo }]);
+    const { out: row, error, exitCode } = await run(`usage tokens --closed-to ${closedTo} --json`);
+    expect([JSON.parse(row).used, exitCode]).toEqual([-7, 1]);
+    const leftOutCounters = [{ subject: "acme", key, value: 1 }];
+    expect(JSON.parse(error)).toEqual({ rows: 1, leftOut: 1, leftOutCounters, closedTo });
+    const report = await run(`usage tokens --at ${NOW}`);
+    expect(report.exitCode).toBe(0);
+    expect(report.error).toBeMessage("usage: counters that a report leaves out", "1 counter");
   });
 
   it("exports all 1,001 rows of a result with several pages, and leaves no file if the request for a later page fails", async () => {

@@ -136,3 +136,22 @@ it("after a decrement of a period's counter by 500, limit() reports more remaini
       remaining: 1_498n,
     });
 });
+
+it("usage.list passes each counter that is on no invoice to onLeftOut, or else warns, and yields all rows", async () => {
+  const { client, service } = memoryCluster();
+  await client.policies.put("tokens", { max: 100, per: "month", lateEvents: "1d" });
+  const { key } = await client.increment("tokens:acme", { by: 7, per: "day" });
+  await client.limit({ policy: "tokens", subject: "globex" });
+  service.time += 40 * 86_400_000;
+  await client.increment("tick");
+  const [onLeftOut, warn] = [vi.fn(), vi.spyOn(console, "warn").mockReturnValue()];
+  onTestFinished(() => warn.mockRestore());
+  const query = { policy: "tokens", closedFrom: new Date(0), limit: 1 };
+  expect(await Array.fromAsync(client.usage.list({ ...query, onLeftOut }))).toMatchObject([
+    { subject: "globex" },
+  ]);
+  expect(onLeftOut.mock.calls).toEqual([[{ subject: "acme", key, value: 7n }]]);
+  expect(warn).not.toHaveBeenCalled();
+  expect(await Array.fromAsync(client.usage.list(query))).toHaveLength(1);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining(key)]]);
+});

@@ -37,6 +37,19 @@ def test_keeps_the_warnings_of_empty_pages_through_an_error(node: Node) -> None:
     assert [request.url.params["cursor"] for request in script.requests] == ["1", "2", "2"]
 
 
+def test_collects_and_logs_the_counters_on_no_invoice(node: Node, caplog: pytest.LogCaptureFixture) -> None:
+    one, other = ({"subject": name, "key": f"p:{name}:2030-01", "value": 7} for name in "ab")
+    script = Script(
+        respond(200, policy="p", usage=[], leftOut=1, leftOutCounters=[one], next="2"),
+        respond(200, policy="p", usage=[{"used": 5}], leftOut=0, next="3"),
+        respond(200, policy="p", usage=[], leftOut=1, leftOutCounters=[other], closedTo="end"),
+    )
+    rows = Client(node.url, transport=script).iter_usage("p", closed_from="2030-01-01T00:00:00Z")
+    assert ([row["used"] for row in rows], rows.checkpoint) == ([5], "end")
+    assert [counter["key"] for counter in rows.left_out_counters] == ["p:a:2030-01", "p:b:2030-01"]
+    assert "p:a:2030-01" in caplog.text
+
+
 def test_remembers_a_gap(node: Node) -> None:
     pages = (respond(200, notices=[], cursor="c", more=is_first, gap=is_first) for is_first in (True, False))
     notices = Client(node.url, transport=Script(*pages)).iter_notices()

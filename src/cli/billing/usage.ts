@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { setImmediate } from "node:timers/promises";
 import { countOf, PAGE_MAX } from "../../base/index.ts";
 import {
+  type LeftOutCounter,
   printExact,
   type RaftallyClient,
   type UsagePage,
@@ -77,6 +78,7 @@ function toCells(
 interface Summary {
   rows: number;
   leftOut: number;
+  leftOutCounters?: LeftOutCounter[];
   measure?: UsageRow["measure"];
   closedTo?: string | undefined;
   warnings?: readonly Warning[];
@@ -110,12 +112,16 @@ export async function writeUsage(
       for await (const batch of inBatches(lines))
         terminal.out(batch.map((line) => displayKey(terminal, line)).join("\n"));
     else await writeLines(lines, file, isGzip);
-    if (json)
-      terminal.error(printExact({ ...summary, warnings: summary.warnings?.map((one) => ({ ...one })) }));
+    if (json) terminal.error(formatSummary(summary));
     else printSummary(terminal, summary, file);
-    const hasExpired = summary.warnings?.some(({ code }) => code === "PERIODS_EXPIRED");
-    return hasExpired && summary.closedTo !== undefined ? EXIT.failed : EXIT.done;
+    return lacksUsage(summary) ? EXIT.failed : EXIT.done;
   });
+}
+
+/** Whether an invoice run has missed usage. Its rows and its checkpoint are valid nevertheless. */
+function lacksUsage({ closedTo, leftOutCounters, warnings = [] }: Summary): boolean {
+  const hasExpired = warnings.some(({ code }) => code === "PERIODS_EXPIRED");
+  return closedTo !== undefined && (hasExpired || leftOutCounters !== undefined);
 }
 
 async function* readRows(
@@ -126,6 +132,10 @@ async function* readRows(
 ): AsyncGenerator<Line, void, void> {
   for await (const page of readPages(client, query)) {
     summary.leftOut += page.leftOut;
+    if (page.leftOutCounters !== undefined) {
+      summary.leftOutCounters ??= [];
+      summary.leftOutCounters.push(...page.leftOutCounters);
+    }
     summary.measure ??= page.usage[0]?.measure;
     summary.closedTo = page.closedTo;
     for (const warning of page.warnings ?? [])
@@ -177,14 +187,33 @@ async function* readPages(client: RaftallyClient, query: UsageQuery): AsyncGener
   yield page;
 }
 
+function formatSummary(summary: Summary): string {
+  return printExact({
+    ...summary,
+    leftOutCounters: summary.leftOutCounters?.map((one) => ({ ...one })),
+    warnings: summary.warnings?.map((one) => ({ ...one })),
+  });
+}
+
+function printLeftOut(terminal: Terminal, counters: readonly LeftOutCounter[]): void {
+  for (const { key, value } of counters)
+    terminal.error(`On no invoice: ${printable(key)}, with the value ${value}`);
+  terminal.error(
+    `The run has left out ${countOf(counters.length, "counter")} with another per or anchor than the subject's. ` +
+      "Invoice the rows, and store the checkpoint as usual. " +
+      "For the repair, see /docs/how-to/billing#repair-a-counter-that-is-on-no-invoice on any node.",
+  );
+}
+
 function printSummary(
   terminal: Terminal,
-  { rows, leftOut, measure, closedTo, warnings }: Summary,
+  { rows, leftOut, leftOutCounters, measure, closedTo, warnings }: Summary,
   file: string,
 ): void {
   if (file !== "-") terminal.error(`Wrote ${countOf(rows, "row")} to ${file}.`);
   if (measure !== undefined) terminal.error(`(${formatMeasure(measure)})`);
-  if (leftOut > 0)
+  if (leftOutCounters !== undefined) printLeftOut(terminal, leftOutCounters);
+  else if (leftOut > 0)
     terminal.error(
       `Warning: left out ${countOf(leftOut, "counter")}. Increments with another per or anchor create ` +
         "counters that fit no period of their subject.",

@@ -62,7 +62,11 @@ export interface UsageQuery extends CallOptions {
 export interface UsageListQuery extends Omit<UsageQuery, "partsAfter"> {
   /** Receives each warning once, before the rows of its page. Throw to stop. It replaces `console.warn` and `PeriodsExpired`. */
   readonly onWarning?: (warning: wire.Warning) => void;
+  /** Receives each counter whose usage is on no invoice. It replaces `console.warn`. Store the checkpoint before you fail the run. */
+  readonly onLeftOut?: (counter: LeftOutCounter) => void;
 }
+
+export type LeftOutCounter = wire.LeftOutCounter;
 
 export interface UsageResult extends wire.UsageResult {
   /** Marks a `duplicate` after a lost response: this call's own earlier attempt may have recorded the event. */

@@ -122,6 +122,12 @@ it("a usage report returns an empty page with a cursor if it reaches its limit o
     return "kind" in next.value ? expect.unreachable() : next.value;
   };
   const first = page(undefined);
-  expect(first).toEqual({ rows: [], leftOut: 0, mayHaveExpired: false, next: expect.any(String) });
+  expect(first).toEqual({
+    rows: [],
+    leftOut: 0,
+    leftOutCounters: [],
+    mayHaveExpired: false,
+    next: expect.any(String),
+  });
   expect(page(first.next)).toMatchObject({ rows: [{ subject: "z" }], next: undefined });
 });

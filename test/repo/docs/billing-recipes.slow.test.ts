@@ -10,6 +10,7 @@ import type { Printed } from "./tools.ts";
 
 /** The block's last line only prints the result. */
 const JOB = findBlock("docs/how-to/paid-api.md", "invoice-job.sh").replace(/ > invoices.jsonl\n.*/, "");
+const CSV_JOB = findBlock("docs/how-to/billing.md", "csv-job.sh").replace("usage tokens", "usage spend");
 const COPY = findBlock("docs/how-to/close-an-account.md", "events.jsonl");
 const ERASE = findBlock("docs/how-to/close-an-account.md", "raftally erase");
 const CHECKPOINT = "2026-02-01T00:00:00.000Z\n";
@@ -119,6 +120,37 @@ describe("the invoice job", { timeout: 180_000 }, () => {
     writeFileSync(join(scene.directory, "checkpoint"), /\d{4}-\S+Z/.exec(error)?.[0] ?? "");
     expect(await run(scene, JOB)).toMatchObject({ exitCode: 0 });
   });
+
+  it.for([
+    ["with curl", JOB],
+    ["with raftally usage", `${CSV_JOB}\nstatus=$?; cat invoices-*.csv; rm invoices-*.csv; (exit $status)`],
+  ] as const)(
+    "%s writes its rows, stores its checkpoint, and then fails once for a counter on no invoice",
+    async ([, job], context) => {
+      const scene = await open(context);
+      const at = "2026-02-10T09:00:00Z";
+      await prepare(
+        scene,
+        `raftally policy set spend --max 100 --per month
+      ${record("spend", [{ subject: "globex", event: "e", at }])}
+      raftally incr spend:acme --per month --anchor 2026-01-05 --at ${at}
+      raftally policy update spend --late-events 3d --yes`,
+      );
+      writeFileSync(join(scene.directory, "checkpoint"), CHECKPOINT);
+      expect(await run(scene, job.replace("spend", "missing"))).not.toMatchObject({ exitCode: 0 });
+      expect(readCheckpoint(scene)).toBe(CHECKPOINT);
+
+      expect(await run(scene, job)).toMatchObject({
+        exitCode: 1,
+        out: expect.stringContaining("spend:globex:2026-02"),
+        error: expect.stringContaining("spend:acme:2026-02@05T000000"),
+      });
+      expect(await run(scene, job)).toMatchObject({
+        exitCode: 0,
+        all: expect.not.stringContaining("spend:"),
+      });
+    },
+  );
 
   it("accepts the README's policy, and fails if the policy never closes", async (context) => {
     const scene = await open(context);

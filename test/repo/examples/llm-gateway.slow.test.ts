@@ -204,6 +204,17 @@ it("the invoice job fails after its last invoice if a month has expired, and con
   expect(await writeInvoices(job)).toMatchObject({ numbers: [] });
 });
 
+it("the invoice job writes its invoices and its checkpoint, and reports a counter that is on no invoice once", async () => {
+  const { client, service, directory, complete } = await start();
+  await complete("small", 1);
+  const { key } = await client.increment("llm-spend:acme", { by: 7, per: "month", anchor: "2030-01-02" });
+  service.time = Date.parse("2030-05-01");
+  await client.increment("tick");
+  const job = { client, policy: "llm-spend", directory, pageSize: 1 };
+  expect(await writeInvoices(job)).toMatchObject({ numbers: [1n], leftOut: [{ key, value: 7n }] });
+  expect(await writeInvoices(job)).toMatchObject({ numbers: [], leftOut: [] });
+});
+
 it.for([
   { overage: 14_999, cents: 1 },
   { overage: 15_000, cents: 2 },

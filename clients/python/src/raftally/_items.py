@@ -1,5 +1,6 @@
 """Iterates over the items of a list, and keeps what its pages say beside them."""
 
+import logging
 from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Any, Generic, TypeVar
@@ -10,6 +11,8 @@ from . import types as t
 from ._errors import PeriodsExpired
 
 T = TypeVar("T")
+
+log = logging.getLogger("raftally")
 
 
 def find_cursor(page: Mapping[str, Any]) -> Any:
@@ -22,6 +25,8 @@ class BaseItems(Generic[T]):
         """The distinct warnings of the pages so far."""
         self.left_out = 0
         """The counters that the pages of usage so far have skipped."""
+        self.left_out_counters: list[t.LeftOutCounter] = []
+        """The counters so far whose usage is on no invoice. Store the checkpoint, and then fail the run."""
         self.gap = False
         """True if notices may have been lost."""
         self._read, self._field = read, field
@@ -48,6 +53,11 @@ class BaseItems(Generic[T]):
         self._items.extend(page[self._field])
         self.warnings += [warning for warning in page.get("warnings", []) if warning not in self.warnings]
         self.left_out += page.get("leftOut", 0)
+        for counter in page.get("leftOutCounters", []):
+            log.warning(
+                "the counter %s has the value %d, and is on no invoice", counter["key"], counter["value"]
+            )
+            self.left_out_counters.append(counter)
         self.gap |= page.get("gap", False)
         self._checkpoint = page.get("closedTo", page.get("cursor"))
         self._next = None if (cursor := find_cursor(page)) is None else {"cursor": cursor}

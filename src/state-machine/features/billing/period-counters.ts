@@ -4,14 +4,19 @@ import { compareKeys } from "../../keys.ts";
 import type { WorkingSet } from "../../storage/working-set/working-set.ts";
 import type { CounterRow } from "../../types.ts";
 
-/** Examines up to `limit` counters, and returns those whose names lie between `low` and `high`. */
-export interface PeriodCountersQuery {
+/** Both bounds are exclusive. */
+export interface NameRange {
+  readonly low: string;
+  readonly high: string;
+}
+
+/** Examines up to `limit` counters, and returns those whose names lie between `low` and `high`, or in one of `otherRanges`. */
+export interface PeriodCountersQuery extends NameRange {
   readonly kind: "periodCounters";
   /** `POLICY:` or `POLICY:SUBJECT:`. */
   readonly prefix: string;
   readonly after: string | undefined;
-  readonly low: string;
-  readonly high: string;
+  readonly otherRanges?: readonly NameRange[] | undefined;
   readonly limit: number;
 }
 
@@ -25,7 +30,8 @@ export interface PeriodCounters {
 const LAST_CHARACTER = "\u{10FFFF}";
 
 export function listPeriodCounters(workingSet: WorkingSet, query: PeriodCountersQuery): PeriodCounters {
-  const { kind, prefix, after, low, high, limit } = query;
+  const { kind, prefix, after, otherRanges = [], limit } = query;
+  const ranges = [query, ...otherRanges].sort((a, b) => compareKeys(a.low, b.low));
   const cursor = workingSet.openCursor({ prefix, after, limit: limit + 1 });
   const rows: CounterRow[] = [];
   const subjectAt = prefix.indexOf(":") + 1;
@@ -41,11 +47,12 @@ export function listPeriodCounters(workingSet: WorkingSet, query: PeriodCounters
       position = key;
       if (nameAt === 0) continue;
       const name = key.slice(nameAt);
-      if (name > low && name < high) {
+      const range = ranges.find(({ high }) => name < high);
+      if (range !== undefined && name > range.low) {
         rows.push(row);
         continue;
       }
-      const target = key.slice(0, nameAt) + (name <= low ? low : LAST_CHARACTER);
+      const target = key.slice(0, nameAt) + (range?.low ?? LAST_CHARACTER);
       if (compareKeys(target, key) > 0) position = target;
       hasJumped = true;
       break;
