@@ -3,12 +3,12 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { freePortRange } from "../../chaos/index.ts";
 import type { Finding } from "../../src/client/doctor/index.ts";
 import { NodeClient, RaftallyClient } from "../../src/client/index.ts";
 import { operatorToken } from "../../src/node/access/index.ts";
-import { listStretches } from "../../src/store/archive/listing.ts";
+import { formatBackupName, listStretches } from "../../src/store/index.ts";
 import { temporaryDirectory } from "../store/real-log.ts";
 import { until } from "../support/until.ts";
 import { start } from "./processes.ts";
@@ -44,18 +44,36 @@ async function startScene() {
   const connect = (token = operatorToken(SECRET)) =>
     new RaftallyClient({ urls: [url], token, timeoutMs: 60_000 });
   const run = (line: string): Promise<Ran> => raftally(line.split(" "), env);
+  const stopSchedule = async (): Promise<void> => {
+    const { index } = await connect().increment("last");
+    await until(() => (listStretches(folder).at(-1)?.end.index ?? 0) >= index, "the log is copied");
+    schedule.child.kill("SIGKILL");
+    await schedule.ended;
+  };
   return {
     folder,
     connect,
     run,
     serve,
+    /** Returns the HTTP statuses of a read and of an increment without a token. */
+    async callAnonymously(key: string): Promise<readonly number[]> {
+      const read = await fetch(`${url}/v1/counters/${key}`);
+      const increment = await fetch(`${url}/v1/counters/${key}/increment`, { method: "POST" });
+      await Promise.all([read.text(), increment.text()]);
+      return [read.status, increment.status];
+    },
+    /** Waits until the log is copied, and kills the schedule. */
+    stopSchedule,
+    /** Adds a backup to the schedule's directory, and kills the node. */
+    async backUpAndStop(): Promise<void> {
+      await run(`backup ${join(folder, formatBackupName(Date.now() + 1_000))}`);
+      await stopOld();
+    },
     restore: (id: string, line: string) => run(`restore ${line} ${flags(id).join(" ")}`),
     /** Waits until the log is copied, and kills the node and the schedule. */
     async destroy(): Promise<void> {
-      const { index } = await connect().increment("last");
-      await until(() => (listStretches(folder).at(-1)?.end.index ?? 0) >= index, "the log is copied");
-      schedule.child.kill("SIGKILL");
-      await Promise.all([schedule.ended, stopOld()]);
+      await stopSchedule();
+      await stopOld();
     },
   };
 }
@@ -115,6 +133,52 @@ it(
     await expect(connect(token).get("last")).rejects.toMatchObject({ code: "TOKEN_REQUIRED" });
   },
 );
+
+describe("after restore --until, an anonymous client", LONG, () => {
+  it("is refused if access was required later, even on a node that would serve it", async () => {
+    const { folder, connect, run, serve, restore, destroy, callAnonymously } = await startScene();
+    await connect().increment("views:home");
+    const time = await markTime();
+    await run("access require");
+    await destroy();
+    const { out } = await restore("earlier", `${folder} --until ${time} --resume`);
+    expect(/The permissions.*access open\./s.exec(out)?.[0]).toBeMessage("restore: narrowed access");
+    await serve("earlier", "--anonymous-from", "loopback");
+    expect(await callAnonymously("views:home")).toEqual([401, 401]);
+    await run("access open");
+    expect(await callAnonymously("views:home")).toEqual([200, 200]);
+  });
+
+  it("does not get the permissions that were added later", async () => {
+    const { folder, connect, run, serve, restore, destroy, callAnonymously } = await startScene();
+    await connect().increment("views:home");
+    await run("access require --anyone-may read");
+    const time = await markTime();
+    await run("access require --anyone-may read,write");
+    expect(await callAnonymously("views:home")).toEqual([200, 200]);
+    await destroy();
+    const { out } = await restore("earlier", `${folder} --until ${time} --resume --json`);
+    expect(JSON.parse(out)).not.toHaveProperty("narrowedAccess");
+    await serve("earlier");
+    expect(await callAnonymously("views:home")).toEqual([200, 401]);
+  });
+
+  it("loses the permissions that only a later backup shows to be withdrawn", async () => {
+    const { folder, connect, run, serve, restore, stopSchedule, backUpAndStop, callAnonymously } =
+      await startScene();
+    for (const key of ["views:home", "stock"]) await connect().increment(key);
+    await run("access require --anyone-may count");
+    const time = await markTime();
+    await stopSchedule();
+    await run("access require --anyone-may read,increment --prefix views:");
+    await backUpAndStop();
+    const { out } = await restore("earlier", `${folder} --until ${time} --resume --json`);
+    expect(JSON.parse(out).narrowedAccess).toEqual({ increment: ["views:"] });
+    await serve("earlier");
+    expect(await callAnonymously("views:home")).toEqual([401, 200]);
+    expect(await callAnonymously("stock")).toEqual([401, 401]);
+  });
+});
 
 it(
   "export and dev show the past, in which nothing expires, and backup and restore print one digest",

@@ -19,7 +19,7 @@ export function createSourceListener(terminal: Terminal): SourceListener {
       terminal.error(
         step === "replay"
           ? `replayed ${share} ${countOf(total, "log record")}`
-          : `searched ${share} ${countOf(total, "later log file")} for erasures and revocations`,
+          : `searched ${share} ${countOf(total, "later log file")} for erasures and changes of access`,
       );
     },
   };

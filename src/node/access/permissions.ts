@@ -1,6 +1,6 @@
 /** Defines the permissions, and which of them each command and query needs. */
 
-import { compileGlob, INCREMENT_MAX, type PERMISSIONS } from "../../base/index.ts";
+import { compileGlob, INCREMENT_MAX, PERMISSIONS } from "../../base/index.ts";
 import {
   type Change,
   definitionOf,
@@ -79,6 +79,32 @@ export function allowedPrefixes(permissions: Permissions, permission: Permission
   return [
     ...new Set([...(permissions[permission] ?? []), ...(wider ? allowedPrefixes(permissions, wider) : [])]),
   ];
+}
+
+/** Returns the permissions that allow a request only if both `a` and `b` allow it. */
+export function intersectPermissions(a: Permissions, b: Permissions): Permissions {
+  const entries = PERMISSIONS.map((permission) => {
+    const prefixes = [...listShared(a, b, permission), ...listShared(b, a, permission)];
+    return [permission, [...new Set(prefixes)]] as const;
+  });
+  return Object.fromEntries(entries.filter(([, prefixes]) => prefixes.length > 0));
+}
+
+/** Two prefixes have keys in common only if one starts with the other, and the longer one then matches exactly those keys. */
+function listShared(own: Permissions, other: Permissions, permission: Permission): string[] {
+  const prefixes = own[permission] ?? [];
+  const allowed = allowedPrefixes(other, permission);
+  return [
+    ...prefixes.filter((prefix) => covers(allowed, prefix)),
+    ...allowed.filter((prefix) => covers(prefixes, prefix)),
+  ];
+}
+
+/** Whether `wider` allows every request that `permissions` allow. */
+export function isWithin(permissions: Permissions, wider: Permissions): boolean {
+  return PERMISSIONS.every((permission) =>
+    (permissions[permission] ?? []).every((prefix) => has(wider, permission, prefix)),
+  );
 }
 
 function covers(prefixes: readonly string[], start: string): boolean {

@@ -1,22 +1,24 @@
-/** Finds the erasures and the revocations of tokens that follow a point in the past. */
+/** Finds the erasures, the revocations of tokens and the changes of anonymous access that follow a point in the past. */
 
 import { rmSync } from "node:fs";
 import type { Entry } from "../../raft/index.ts";
 import {
+  ACCESS_SETTING,
   decodePayload,
   MalformedBytes,
   mayContainErasure,
   mayRestrictAccess,
   type Operation,
+  settingTooLong,
   TOKEN_SETTING,
 } from "../../state-machine/index.ts";
 import type { Disk } from "../disk.ts";
 import { BackupError } from "../errors.ts";
 import { extractBackup } from "../snapshots/backup-read.ts";
 import { openToRead, readSettings } from "../state/sqlite-schema.ts";
-import { readFrames } from "./listing.ts";
+import { readFrames, type StoredBackup, type Stretch } from "./listing.ts";
 import { decodeEntries } from "./log-format.ts";
-import { backupOrigin, relate } from "./origin.ts";
+import { backupOrigin, type Origin, relate } from "./origin.ts";
 import type { Archive, Point } from "./point.ts";
 
 export interface LaterChanges {
@@ -24,24 +26,90 @@ export interface LaterChanges {
   readonly subjects: readonly string[];
   /** The names of the revoked tokens. */
   readonly tokens: readonly string[];
+  /**
+   * The last known value of `ACCESS_SETTING` in the point's cluster, and in each cluster that was restored from it.
+   * A cluster is omitted if neither a later entry nor a later backup has its value.
+   */
+  readonly access: readonly (string | undefined)[];
 }
 
-/** Also yields the entries after a gap, and those of a cluster that was restored from this one. Omits damaged frames. */
+interface SearchOptions {
+  readonly disk: Disk;
+  /** A backup is damaged, so an earlier one is tried. */
+  readonly onDamaged: (error: BackupError) => void;
+  /** Called after each of the `total` log files. */
+  readonly onFile: (done: number, total: number) => void;
+}
+
+/** The value that `ACCESS_SETTING` had in a cluster after the entry at `index`. */
+interface KnownAccess {
+  readonly origin: Origin;
+  readonly index: number;
+  readonly value: string | undefined;
+}
+
+interface Findings {
+  readonly subjects: Set<string>;
+  readonly tokens: Set<string>;
+  readonly access: KnownAccess[];
+}
+
+/** @param state - the point's state.db. Later backups are unpacked beside it. */
+export async function findLaterChanges(
+  archive: Archive,
+  { stretch, index }: Point,
+  state: string,
+  options: SearchOptions,
+): Promise<LaterChanges> {
+  if (stretch === undefined) return { subjects: [], tokens: [], access: [] };
+  const later = archive.stretches
+    .slice(archive.stretches.indexOf(stretch) + 1)
+    .filter(({ start }) => relate(start, stretch.start) !== "unrelated");
+  const found: Findings = { subjects: new Set(), tokens: new Set(), access: [] };
+  for (const [entry, origin] of readLaterEntries(stretch, index, later, options.onFile))
+    searchEntry(entry, origin, found);
+  // No log file has a change from a gap, or from after the log's end, but a later backup shows its effect.
+  for (const origin of listClusters([stretch, ...later])) {
+    const isOwn = relate(origin, stretch.start) === "same";
+    const backups = archive.backups.filter(
+      ({ manifest }) =>
+        relate(backupOrigin(manifest), origin) === "same" &&
+        !(isOwn && manifest.meta.index <= stretch.end.index),
+    );
+    const newest = await readNewestBackup(backups, state, options);
+    if (newest === undefined) continue;
+    found.access.push({ origin, index: newest.index, value: newest.settings.get(ACCESS_SETTING) });
+    // A cluster that was restored to an earlier point lacks tokens that nobody has revoked.
+    if (isOwn) for (const name of listMissingTokens(state, newest.settings)) found.tokens.add(name);
+  }
+  return { subjects: [...found.subjects], tokens: [...found.tokens], access: listLastValues(found.access) };
+}
+
+function listClusters(stretches: readonly Stretch[]): Origin[] {
+  const origins = stretches.map(({ start }) => start);
+  return origins.filter((origin, at) => origins.findIndex((one) => relate(one, origin) === "same") === at);
+}
+
+function listLastValues(known: readonly KnownAccess[]): (string | undefined)[] {
+  const sorted = known.toSorted((a, b) => a.index - b.index);
+  return sorted
+    .filter(({ origin }, at) => sorted.findLastIndex((one) => relate(one.origin, origin) === "same") === at)
+    .map(({ value }) => value);
+}
+
+/** Yields the entries of `own` after `index`, and all those of `later`, each with its cluster. Omits damaged frames. */
 function* readLaterEntries(
-  { stretches }: Archive,
-  { stretch: own, index }: Point,
-  onFile: (done: number, total: number) => void,
-): Generator<Entry, void, void> {
-  if (own === undefined) return;
-  const later = stretches.slice(stretches.indexOf(own) + 1);
+  own: Stretch,
+  index: number,
+  later: readonly Stretch[],
+  onFile: SearchOptions["onFile"],
+): Generator<readonly [Entry, Origin], void, void> {
   const rest = own.files.filter(({ end }) => end.index > index);
-  const files = [
-    ...rest,
-    ...later.flatMap((one) => (relate(one.start, own.start) === "unrelated" ? [] : one.files)),
-  ];
+  const files = [...rest, ...later.flatMap((stretch) => stretch.files)];
   for (const [at, file] of files.entries()) {
     for (const frame of readFrames(file, file.start.index))
-      for (const entry of decodeEntries(frame)) if (at >= rest.length || entry.index > index) yield entry;
+      for (const entry of decodeEntries(frame))
+        if (at >= rest.length || entry.index > index) yield [entry, file.start];
     onFile(at + 1, files.length);
   }
 }
@@ -58,61 +126,44 @@ function readOperations(payload: Uint8Array): Operation[] {
   }
 }
 
-/** @param onFile - called after each of the `total` log files. */
-export function searchLaterLog(
-  archive: Archive,
-  point: Point,
-  onFile: (done: number, total: number) => void,
-): LaterChanges {
-  const subjects = new Set<string>();
-  const tokens = new Set<string>();
-  for (const entry of readLaterEntries(archive, point, onFile)) {
-    if (entry.kind !== "command" || !(mayContainErasure(entry.data) || mayRestrictAccess(entry.data)))
-      continue;
-    for (const operation of readOperations(entry.data)) {
-      if (operation.kind === "erase") subjects.add(operation.subject);
-      if (
-        operation.kind === "setting" &&
-        operation.name.startsWith(TOKEN_SETTING) &&
-        operation.value === undefined
-      )
-        tokens.add(operation.name.slice(TOKEN_SETTING.length));
-    }
+function searchEntry(entry: Entry, origin: Origin, found: Findings): void {
+  if (entry.kind !== "command" || !(mayContainErasure(entry.data) || mayRestrictAccess(entry.data))) return;
+  for (const operation of readOperations(entry.data)) {
+    if (operation.kind === "erase") found.subjects.add(operation.subject);
+    if (operation.kind !== "setting") continue;
+    const { name, value } = operation;
+    if (name.startsWith(TOKEN_SETTING) && value === undefined)
+      found.tokens.add(name.slice(TOKEN_SETTING.length));
+    // The log also has the changes that the state machine has refused.
+    if (name === ACCESS_SETTING && settingTooLong(name, value ?? "") === undefined)
+      found.access.push({ origin, index: entry.index, value });
   }
-  return { subjects: [...subjects], tokens: [...tokens] };
 }
 
-function readTokens(state: string): Map<string, string> {
+function loadSettings(state: string): Map<string, string> {
   using database = openToRead(state);
-  const rows = readSettings(database).filter(({ name }) => name.startsWith(TOKEN_SETTING));
-  return new Map(rows.map(({ name, value }) => [name.slice(TOKEN_SETTING.length), value]));
+  return new Map(readSettings(database).map(({ name, value }) => [name, value]));
 }
 
-/**
- * No log file has a revocation from a gap, or from after the log's end, but a later backup of the cluster lacks the token.
- * Unpacks the newest such backup beside `state`, the point's state.db.
- * @returns the names of the revoked tokens.
- */
-export async function searchLaterBackup(
-  { backups }: Archive,
-  { stretch }: Point,
+/** A token never changes, so another value is a new token with the old name. */
+function listMissingTokens(state: string, later: ReadonlyMap<string, string>): string[] {
+  return [...loadSettings(state)]
+    .filter(([name, value]) => name.startsWith(TOKEN_SETTING) && later.get(name) !== value)
+    .map(([name]) => name.slice(TOKEN_SETTING.length));
+}
+
+/** Returns undefined if all of the backups are damaged. */
+async function readNewestBackup(
+  backups: readonly StoredBackup[],
   state: string,
-  { disk, onDamaged }: { readonly disk: Disk; readonly onDamaged: (error: BackupError) => void },
-): Promise<string[]> {
-  const tokens = readTokens(state);
-  if (stretch === undefined || tokens.size === 0) return [];
-  const later = backups.filter(
-    ({ manifest }) =>
-      manifest.meta.index > stretch.end.index && relate(backupOrigin(manifest), stretch.start) === "same",
-  );
+  { disk, onDamaged }: SearchOptions,
+): Promise<{ readonly index: number; readonly settings: ReadonlyMap<string, string> } | undefined> {
   // The next restore removes a file of this name after a crash.
   const scratch = `${state}.new`;
-  for (const { path } of later.toReversed()) {
+  for (const { path } of backups.toReversed()) {
     try {
-      await extractBackup(path, scratch, disk);
-      const remaining = readTokens(scratch);
-      // A token never changes, so another value is a new token with the old name.
-      return [...tokens].flatMap(([name, value]) => (remaining.get(name) === value ? [] : name));
+      const { meta } = await extractBackup(path, scratch, disk);
+      return { index: meta.index, settings: loadSettings(scratch) };
     } catch (error) {
       if (!(error instanceof BackupError) || error.code === "noRoom") throw error;
       onDamaged(error);
@@ -120,5 +171,5 @@ export async function searchLaterBackup(
       rmSync(scratch, { force: true });
     }
   }
-  return [];
+  return undefined;
 }
