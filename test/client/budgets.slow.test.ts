@@ -196,6 +196,54 @@ describe("a reservation with labels", () => {
     expect(events.map(({ labels }) => labels)).toEqual([{ project: "web", model: "large" }]);
   });
 
+  it.each<[string, object, object]>([
+    ["a sixth name", { labels: { a: "1", b: "2", c: "3", d: "4" } }, { a: "1", b: "2", c: "3" }],
+    ["an invalid name", { labels: { Model: "large", a: "1" } }, { a: "1" }],
+    ["an empty value", { labels: { model: "", a: "1", b: "2", c: "3" } }, { a: "1", b: "2", c: "3" }],
+    ["a number", { labels: { model: 4 } }, {}],
+    ["a line break", { labels: { model: "large\n" } }, {}],
+    ["a value of 65 bytes for a reserved name", { labels: { project: `${"é".repeat(32)}x` } }, {}],
+    ["an invalid value for a reserved null", { labels: { key: "" } }, {}],
+    ["a label of 65 bytes", { label: "x".repeat(65), labels: { a: "1" } }, { a: "1" }],
+  ])("is billed once without %s after its hold has expired, and settle throws", async (_, options, added) => {
+    const cluster = await start();
+    const { client } = cluster;
+    const labels = { project: "web", key: null };
+    const call = await client.reserve([{ ...ACME, cost: 5 }], { hold: "5m", label: "small", labels });
+    await wait(cluster, 600_000);
+    for (const _attempt of [1, 2])
+      await expect(call.settle({ spend: 9 }, options)).rejects.toThrow(TypeError);
+    const { events } = await client.events(call.key ?? "");
+    expect(events.map(({ by, label, labels }) => ({ by, label, labels }))).toEqual([
+      { by: 9n, label: "small", labels: { project: "web", ...added } },
+    ]);
+  });
+
+  it("sends the nulls of its ticket, and null in place of an invalid value of a new name", async () => {
+    const { connect, fetch } = await start();
+    const bodies: string[] = [];
+    const client = connect({
+      token: OPERATOR,
+      fetch: (url, init) => {
+        bodies.push(String(init?.body));
+        return fetch(url, init);
+      },
+    });
+    const { ticket } = await reserve(client, 5, { project: "web", key: null });
+    const call = client.reservation(JSON.parse(JSON.stringify(ticket)));
+    await expect(call.settle({}, { labels: { model: "" } })).rejects.toThrow(TypeError);
+    expect(bodies.at(-1)).toContain('"labels":{"project":"web","key":null,"model":null}');
+  });
+
+  it("is renewed and cancelled without them, and ignores an invalid one if nothing was used", async () => {
+    const { client } = await start();
+    const call = await reserve(client, 600, WEB);
+    expect((await call.renew()).allowed).toBe(true);
+    await call.cancel();
+    await (await reserve(client, 600, WEB)).settle({ spend: 0 }, { labels: { model: "" } });
+    expect(await client.budgets.list("spend", "acme")).toMatchObject([{ used: 0n, held: 0n }]);
+  });
+
   it("keeps them in a retried job whose first hold expires during the retry", async () => {
     const cluster = await start();
     const { client, service, sent } = cluster;

@@ -97,6 +97,46 @@ async def test_an_async_settlement_adds_labels(client: Client, aclient: AsyncCli
     assert [row["parts"] async for row in rows] == [[{"label": "large", "used": 450}]]
 
 
+@pytest.mark.parametrize(
+    ("options", "added"),
+    [
+        ({"labels": {"a": "1", "b": "2", "c": "3", "d": "4"}}, {"a": "1", "b": "2", "c": "3"}),
+        ({"labels": {"Model": "large", 7: "x", "a": "1"}}, {"a": "1"}),
+        ({"labels": {"model": "", "a": "1", "b": "2", "c": "3"}}, {"a": "1", "b": "2", "c": "3"}),
+        ({"labels": {"model": 4.5}}, {}),
+        ({"labels": {"project": "é" * 32 + "x"}}, {}),
+        ({"labels": {"key": "k1\n"}}, {}),
+        ({"label": "x" * 65, "labels": {"a": "1"}}, {"a": "1"}),
+    ],
+)
+def test_settle_bills_once_without_an_invalid_or_a_sixth_label_and_then_raises(
+    client: Client, policy: str, options: dict[str, Any], added: dict[str, str]
+) -> None:
+    labels = {"project": "web", "key": None}
+    with client.reserve("acme", {policy: 5}, label="small", labels=labels) as call:
+        for _ in range(2):
+            with pytest.raises(ValueError, match="without label"):
+                call.settle({policy: 9}, **options)
+    [event] = client.events(call.result["key"])["events"]
+    assert (event["by"], event["label"], event["labels"]) == (9, "small", {"project": "web", **added})
+
+
+def test_settle_sends_the_nulls_of_its_ticket_and_none_for_an_invalid_value(node: Node, policy: str) -> None:
+    script = Script(deliver)
+    client = Client(node.url, transport=script)
+    with client.reserve("acme", {policy: 5}, labels={"project": "web", "key": None}) as call:
+        ticket = json.loads(json.dumps(call.detach("1m")))
+    with pytest.raises(ValueError, match="model"):
+        client.reservation(ticket).settle(labels={"model": ""})
+    [event] = json.loads(script.requests[-1].content)["events"]
+    assert event["labels"] == {"project": "web", "key": None, "model": None}
+
+
+def test_settle_ignores_an_invalid_label_if_nothing_was_used(client: Client, policy: str) -> None:
+    with client.reserve("acme", {policy: 5}, labels=WEB) as call:
+        assert call.settle({policy: 0}, labels={"model": ""}) == {policy: {"status": "released"}}
+
+
 def test_a_ticket_has_the_labels_as_text(client: Client, policy: str) -> None:
     class Model(str, enum.Enum):
         LARGE = "large"

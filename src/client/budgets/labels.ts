@@ -1,5 +1,6 @@
 /** The named labels of a check or an event. */
 
+import { LABEL_VALUE_BYTES_MAX } from "../../base/index.ts";
 import type { FieldType } from "../encoding/shape.ts";
 
 /**
@@ -7,6 +8,19 @@ import type { FieldType } from "../encoding/shape.ts";
  * satisfies a name that the policy lists. An undefined value omits its name.
  */
 export type Labels = Readonly<Record<string, string | null | undefined>>;
+
+const UNPRINTABLE = /[\p{Cc}\p{Cs}]/u;
+/** A UTF-16 code unit takes at most 3 bytes in UTF-8. */
+const UNIT_BYTES_MAX = 3;
+
+/** Whether a node accepts the value. */
+export function isLabelValue(value: unknown): boolean {
+  if (typeof value !== "string" || value === "" || UNPRINTABLE.test(value)) return false;
+  return (
+    value.length * UNIT_BYTES_MAX <= LABEL_VALUE_BYTES_MAX ||
+    new TextEncoder().encode(value).length <= LABEL_VALUE_BYTES_MAX
+  );
+}
 
 /** A Map or a Headers object would otherwise pass as no labels. */
 export function isPlainObject(value: unknown): value is Readonly<Record<string, unknown>> {

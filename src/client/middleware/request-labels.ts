@@ -1,14 +1,10 @@
 /** Checks the labels that the application has taken from a request. */
 
 import { LABEL_NAME, LABEL_VALUE_BYTES_MAX, NAMED_LABELS_MAX } from "../../base/index.ts";
-import { isPlainObject, type Labels } from "../budgets/labels.ts";
+import { isLabelValue, isPlainObject, type Labels } from "../budgets/labels.ts";
 import { describeType } from "../encoding/checks.ts";
 
 export type RequestLabels = Readonly<Record<string, string | number | bigint | null | undefined>>;
-
-const UNPRINTABLE = /[\p{Cc}\p{Cs}]/u;
-/** A UTF-16 code unit takes at most 3 bytes in UTF-8. */
-const UNIT_BYTES_MAX = 3;
 
 /**
  * Returns the labels in the order of their names, or undefined if there are none. The cluster checks them too, but a request
@@ -35,9 +31,6 @@ function formatValue(name: string, value: unknown): string | null {
     throw new RangeError(
       `the label ${name} must be a string, an integer or null, not ${describeType(value)}`,
     );
-  const isShort =
-    value.length * UNIT_BYTES_MAX <= LABEL_VALUE_BYTES_MAX ||
-    new TextEncoder().encode(value).length <= LABEL_VALUE_BYTES_MAX;
-  if (value !== "" && isShort && !UNPRINTABLE.test(value)) return value;
+  if (isLabelValue(value)) return value;
   throw new RangeError(`the label ${name} must be 1 to ${LABEL_VALUE_BYTES_MAX} bytes of printable text`);
 }

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Mapping
 from enum import Enum
+from typing import Any
 from uuid import UUID
 
 # None means none, and satisfies a name that the policy lists.
@@ -17,13 +18,17 @@ NAME = re.compile("[a-z][a-z0-9_]{0,31}")
 VALUE = re.compile(r"[^\x00-\x1f\x7f-\x9f\ud800-\udfff]+")
 
 
-def format_labels(labels: Labels | None) -> dict[str, str | None]:
-    """Returns a copy that is plain JSON."""
+def check_mapping(labels: Labels | None) -> Labels:
     if labels is None:
         return {}
     if not isinstance(labels, Mapping):
         raise TypeError(f'labels must be a mapping such as {{"project": "web"}}, not {type(labels).__name__}')
-    return {name: format_value(name, value) for name, value in labels.items()}
+    return labels
+
+
+def format_labels(labels: Labels | None) -> dict[str, str | None]:
+    """Returns a copy that is plain JSON."""
+    return {name: format_value(name, value) for name, value in check_mapping(labels).items()}
 
 
 def format_value(name: str, value: object) -> str | None:
@@ -49,3 +54,23 @@ def parse_labels(labels: Labels) -> LabelPairs:
             # The message omits the value, which may be an API key.
             raise ValueError(f"the label {name} must be 1 to {VALUE_BYTES_MAX} bytes of printable text")
     return tuple(sorted(values.items()))
+
+
+def merge_valid_labels(
+    labels: Mapping[str, str | None], changes: Labels | None
+) -> tuple[dict[str, str | None], list[str]]:
+    """Applies the changes that a node would accept, and also returns the names of the others."""
+    merged = dict(labels)
+
+    def add(name: str, value: Any) -> bool:
+        try:
+            merged.update(parse_labels({**merged, name: value}))
+        except (TypeError, ValueError):
+            return False
+        return True
+
+    dropped = [name for name, value in check_mapping(changes).items() if not add(name, value)]
+    for name in dropped:
+        # The policy may list the name, and would then refuse a settlement that omits it.
+        add(name, merged.get(name))
+    return merged, dropped
