@@ -196,6 +196,32 @@ describe("in an outage, the middleware", () => {
     expect(await served(30, { project: "web", key: "new#" })).toBe(expected);
   });
 
+  it.each([
+    ["allowed", 10, 59],
+    ["refused", 0, 60],
+  ])(
+    "gives another key only the rest of total, after a tighter budget has %s a key",
+    async (_, max, rest) => {
+      const { link, served } = await start({ budgets: { total: 60, "key=k1": max }, policy: { max: 500 } });
+      await served(1, K1);
+      link.isDown = true;
+      expect(await served(100, K2)).toBe(rest);
+    },
+  );
+
+  it.each([
+    ["deleted", undefined, 8],
+    ["raised", 7, 5],
+  ])("follows a total that was %s beside a key's tighter budget", async (_, max, rest) => {
+    const { client, link, served } = await start({ budgets: { total: 4, "key=k1": 2 } });
+    await served(1, K1);
+    if (max === undefined) await client.budgets.delete("spend", "acme", "total");
+    else await client.budgets.put("spend", "acme", "total", { max });
+    await served(1, K1);
+    link.isDown = true;
+    expect(await served(20, K2)).toBe(rest);
+  });
+
   it("remembers a project's budget after a result that names a key's budget with less left", async () => {
     const { link, served } = await start({ budgets: { "project=web": 5, "key=k1": 1 } });
     await served(1, K2);

@@ -203,6 +203,32 @@ async def test_an_outage_gives_ever_new_keys_only_what_is_left(
     assert await shop.serve(30, "project=web&key=new#") == rest
 
 
+@pytest.mark.parametrize(("key_max", "rest"), [(10, 59), (0, 60)])
+async def test_an_outage_gives_another_key_the_rest_of_a_total_that_was_never_the_tightest(
+    shop: Shop, key_max: int, rest: int
+) -> None:
+    shop.client.update_policy(shop.policy, max=500)
+    shop.open({"total": 60, "key=k1": key_max})
+    await shop.serve(1, K1)
+    shop.is_down = True
+    assert await shop.serve(100, K2) == rest
+
+
+@pytest.mark.parametrize(("total", "rest"), [(None, 8), (7, 5)])
+async def test_follows_a_total_that_was_deleted_or_raised_beside_a_tighter_budget(
+    shop: Shop, total: int | None, rest: int
+) -> None:
+    shop.open({"total": 4, "key=k1": 2})
+    await shop.serve(1, K1)
+    if total is None:
+        shop.client.delete_budget(shop.policy, "acme", "total")
+    else:
+        shop.client.put_budget(shop.policy, "acme", "total", max=total)
+    await shop.serve(1, K1)
+    shop.is_down = True
+    assert await shop.serve(20, K2) == rest
+
+
 async def test_remembers_a_budget_after_a_result_that_names_one_with_less_left(shop: Shop) -> None:
     shop.open({"project=web": 5, "key=k1": 1})
     assert [await shop.serve(1, K2), await shop.serve(1, K1)] == [1, 1]

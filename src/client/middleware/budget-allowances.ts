@@ -39,7 +39,9 @@ class BudgetAllowance {
     const estimate = this.#allowance.refusal(cost, pending);
     if (estimate === undefined) return undefined;
     const { used, remaining, resetAfterMs, retryAfterMs } = estimate;
-    const limits = listVerdicts(this.#result).map(({ slot: _, ...last }): LimitVerdict => last);
+    const limits = listVerdicts(this.#result).map(
+      ({ slot: _, totalBudget: _total, ...last }): LimitVerdict => last,
+    );
     const verdict = {
       ...(limits[this.#position] as LimitVerdict),
       allowed: false,
@@ -59,10 +61,12 @@ class BudgetAllowance {
 export class BudgetAllowances {
   readonly #budgets = new Allowances<BudgetAllowance>();
   #hasSeenBudget = false;
+  /** Before cluster version 14, a result without `totalBudget` does not show that the subject has none. */
+  #hasSeenTotal = false;
 
   note(requests: Requests, result: LimitResult): void {
     for (let position = 0; position < requests.policies.length; position++) {
-      const { budget } = result.limits?.[position] ?? result;
+      const { budget, totalBudget } = result.limits?.[position] ?? result;
       this.#hasSeenBudget ||= budget !== undefined;
       if (!this.#hasSeenBudget) continue;
       // A result has the budget with the least left, so a budget that had less has been raised, deleted or reset.
@@ -71,9 +75,13 @@ export class BudgetAllowances {
         if (left !== undefined && (budget === undefined || left < budget.remaining))
           this.#budgets.delete(key);
       }
-      if (budget === undefined) continue;
-      const key = formatKey(requests, position, budget.name);
-      this.#budgets.set(key, new BudgetAllowance(result, position, budget));
+      this.#hasSeenTotal ||= totalBudget !== undefined;
+      if (this.#hasSeenTotal) this.#budgets.delete(formatKey(requests, position, TOTAL_BUDGET));
+      for (const shown of [budget, totalBudget]) {
+        if (shown === undefined) continue;
+        const key = formatKey(requests, position, shown.name);
+        this.#budgets.set(key, new BudgetAllowance(result, position, shown));
+      }
     }
   }
 

@@ -10,17 +10,19 @@ from typing import cast
 
 from ._allowance import Allowance
 from ._labels import LabelPairs
-from .types import LimitResult, LimitVerdict
+from .types import CallBudget, LimitResult, LimitVerdict
 
 REMEMBERED_BUDGETS_MAX = 20_000
 
 
 class BudgetAllowance:
-    def __init__(self, verdicts: Sequence[LimitVerdict], position: int) -> None:
+    def __init__(self, verdicts: Sequence[LimitVerdict], position: int, budget: CallBudget) -> None:
         # The option `refuse` gets a refusal, and may change it.
         self._verdicts, self._position = [verdict.copy() for verdict in verdicts], position
+        for copy in self._verdicts:
+            copy.pop("totalBudget", None)
         verdict = verdicts[position]
-        self.budget = budget = verdict["budget"].copy()
+        self.budget = budget.copy()
         amounts = {"allowed": True, "limit": budget["max"], "remaining": budget["remaining"]}
         times = {name: verdict.get(name) for name in ("windowMs", "resetAfterMs", "retryAfterMs")}
         # This treats the budget as a quota with the same period.
@@ -59,10 +61,12 @@ class BudgetAllowances:
     def __init__(self) -> None:
         # By the key of the subject, the position of the policy and the name of the budget.
         self._budgets: OrderedDict[tuple[int, int, str], BudgetAllowance] = OrderedDict()
+        # Before cluster version 14, a result without `totalBudget` does not show that the subject has none.
+        self._has_seen_total = False
 
     def note(self, subject_key: int, labels: LabelPairs, verdicts: Sequence[LimitVerdict]) -> None:
         for position, verdict in enumerate(verdicts):
-            least = verdict.get("budget")
+            least, total = verdict.get("budget"), verdict.get("totalBudget")
             # A result has the budget with the least left, so one that had less was raised, deleted or reset.
             for name in list_names(labels) if self._budgets else ():
                 known = self._budgets.get(key := (subject_key, position, name))
@@ -70,8 +74,13 @@ class BudgetAllowances:
                     not least or name == least["name"] or known.budget["remaining"] < least["remaining"]
                 ):
                     self._budgets.pop(key, None)
-            if least:
-                self._budgets[subject_key, position, least["name"]] = BudgetAllowance(verdicts, position)
+            if total:
+                self._has_seen_total = True
+            if self._has_seen_total:
+                self._budgets.pop((subject_key, position, "total"), None)
+            for budget in filter(None, (least, total)):
+                allowance = BudgetAllowance(verdicts, position, budget)
+                self._budgets[subject_key, position, budget["name"]] = allowance
                 if len(self._budgets) > REMEMBERED_BUDGETS_MAX:
                     self._budgets.popitem(last=False)
 
