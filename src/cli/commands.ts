@@ -3,6 +3,7 @@
 import { defined } from "../base/index.ts";
 import { ACCESS_GROUP, TOKEN_COMMANDS, TOKEN_GROUP } from "./access/tokens.ts";
 import { METERING_COMMANDS } from "./billing/commands.ts";
+import { BUDGET_COMMANDS, BUDGET_GROUP } from "./budgets/commands.ts";
 import { changesCommand } from "./changes/command.ts";
 import { CLOCK_COMMANDS, CLOCK_GROUP } from "./cluster/clock.ts";
 import { DIAGNOSTIC_COMMANDS } from "./cluster/diagnostics.ts";
@@ -15,7 +16,6 @@ import { REPORT_COMMANDS } from "./counters/reports.ts";
 import { GRANT_COMMANDS, GRANT_GROUP } from "./credits/grants.ts";
 import { noticesCommand } from "./credits/notices.ts";
 import { applyExpiryCommand, eraseCommand } from "./erasure/commands.ts";
-import { BUDGET_COMMANDS, BUDGET_GROUP } from "./limiter/budgets.ts";
 import { limitCommand } from "./limiter/limit.ts";
 import { POLICY_COMMANDS, POLICY_GROUP } from "./limiter/policies.ts";
 import { PLAN_COMMANDS, PLAN_GROUP } from "./plans/commands.ts";

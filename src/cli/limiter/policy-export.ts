@@ -2,9 +2,9 @@
 
 import { fieldNames, KEPT_FIELDS, TOTAL_BUDGET } from "../../base/index.ts";
 import { type Policy, printExact, type RaftallyClient, Refused } from "../../client/index.ts";
+import { findBudgetConflict, listBudgets, readPolicyBudgets } from "../budgets/budget-apply.ts";
 import type { POLICY_EXPORT_OPTIONS } from "../lazy-options.ts";
 import { createClient, EXIT, explainingErrors, type ParsedBy, type Terminal } from "../shared/index.ts";
-import { findBudgetConflict, listBudgets, readPolicyBudgets } from "./budget-apply.ts";
 import { readOverrides } from "./policy-apply.ts";
 import type { Settings } from "./policy-changes.ts";
 

@@ -27,8 +27,8 @@ import { inspectionNeed, RULE_ERRORS, requirePolicy } from "../../steps/rules.ts
 import { readUsage } from "../../steps/subject-usage.ts";
 import { performWrite, toCommand, writeHeaders } from "../../steps/write.ts";
 import { jsonContent } from "../content.ts";
+import { readOverride } from "../limiter/subjects.ts";
 import { uncached } from "../respond.ts";
-import { readOverride } from "./subjects.ts";
 
 const PATH = "/v1/policies/:policy/subjects/:subject/budgets";
 /** The position of the budget's name in the path, split at slashes. */

@@ -2,9 +2,9 @@
 
 import { PAGE_MAX, TOTAL_BUDGET } from "../../base/index.ts";
 import type { BudgetSettings, Policy, RaftallyClient } from "../../client/index.ts";
+import { DRY_RUN, formatFields, naming, type Step, toChunks, unlessRefused } from "../limiter/apply-steps.ts";
+import { formatTarget, type Settings } from "../limiter/policy-changes.ts";
 import { omitUndefined, printable, StartRefusal } from "../shared/index.ts";
-import { DRY_RUN, formatFields, naming, type Step, toChunks, unlessRefused } from "./apply-steps.ts";
-import { formatTarget, type Settings } from "./policy-changes.ts";
 
 /** By subject, and then by the budget's name. */
 export type BudgetTable<Entry> = ReadonlyMap<string, ReadonlyMap<string, Entry>>;

@@ -2,6 +2,8 @@
 
 import { PAGE_MAX } from "../../base/index.ts";
 import { type Budget, printExact, type RaftallyClient } from "../../client/index.ts";
+import { runChange } from "../limiter/policy-changes.ts";
+import { readPercentages } from "../limiter/rule-options.ts";
 import {
   CLIENT_OPTIONS,
   type Column,
@@ -20,8 +22,6 @@ import {
   type ValueResult,
   WRITE_EXITS,
 } from "../shared/index.ts";
-import { runChange } from "./policy-changes.ts";
-import { readPercentages } from "./rule-options.ts";
 
 export const BUDGET_GROUP: CommandGroup = {
   name: "budget",
