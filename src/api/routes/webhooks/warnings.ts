@@ -2,21 +2,23 @@
 
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import { type NodeService, readOpenStart } from "../../../node/service/index.ts";
+import type { Call } from "../../http/call.ts";
 import { ProblemError } from "../../http/problem.ts";
 import { LINEARIZABLE, readState } from "../../steps/read.ts";
 import { formatTimestamp } from "../../steps/response-bodies.ts";
-import { runReads } from "./registrations.ts";
+import { runReads } from "../../steps/run-steps.ts";
 
 /**
  * An open period that has ended may be the first invoice, or imported history. Only the caller knows.
  * @throws {ProblemError} INVALID_BODY.
  */
 export async function requireNoOpenPeriod(
+  call: Call,
   service: NodeService,
   now: number,
   appliedTime: number,
 ): Promise<void> {
-  const start = await runReads(service, readOpenStart(now, appliedTime));
+  const start = await runReads(call, service, readOpenStart(now, appliedTime));
   if (start === undefined) return;
   throw new ProblemError(
     "INVALID_BODY",
