@@ -7,7 +7,7 @@ import type { Admission, Overload, Shedding } from "../../node/connections/index
 import { parseBearer } from "../steps/access.ts";
 import { BULK_BYTES_MIN } from "../steps/bulk-queue.ts";
 import { weighText } from "../steps/turns.ts";
-import { type ApiContext, makeRequestId } from "./call.ts";
+import { type DeferredRefusal, makeRequestId } from "./call.ts";
 import { TOKEN_HEADER } from "./forward-auth.ts";
 import { ProblemError, problemText } from "./problem.ts";
 
@@ -36,11 +36,10 @@ const CHECK_REFUSAL = new ProblemError("TOO_MANY_REQUESTS", DETAIL);
 /** A gateway's check gets this too, because a gateway takes every status below 500 for a decision about its end user. */
 const REFUSAL = new ProblemError("OVERLOADED", DETAIL);
 
-/** The refusals that a request's route must send, because a web page can read only a response with the route's CORS headers. */
-const DEFERRED: WeakMap<IncomingMessage, ProblemError> = new WeakMap();
-/** Returns the error for each call of a `/v1/calls`, if any. Its argument tells whether one of the calls is shed last. */
-const DEFERRED_CALLS: WeakMap<IncomingMessage, (hasPriority: () => boolean) => ProblemError | undefined> =
-  new WeakMap();
+interface Admitted {
+  readonly admission: Admission;
+  readonly deferred?: DeferredRefusal;
+}
 
 /** Returns "exempt" for a request that is never refused, and undefined for one that must be refused now. */
 export function admit(
@@ -48,7 +47,7 @@ export function admit(
   access: Authenticator | undefined,
   incoming: IncomingMessage,
   { shed, bulk }: ShedRule,
-): Admission | "exempt" | undefined {
+): Admitted | "exempt" | undefined {
   const { overload } = shedding;
   const bytes = Math.min(BODY_BYTES_MAX, Number(incoming.headers["content-length"] ?? 0));
   // A large list waits in the bulk queue, which has limits of its own.
@@ -58,13 +57,14 @@ export function admit(
   const needsPriority = shed === "eachCall" && !overload.hasRoom({ caller, kind: "usual" });
   const weight = Math.max(1, weighText(bytes));
   const admission = shedding.admit({ caller, kind: shed === "first" ? "usual" : "last", weight });
+  if (admission === undefined) return undefined;
+  if (!needsPriority) return { admission };
   // The node has room only for requests that are shed last, and only the body tells whether `/v1/calls` is one.
-  if (admission !== undefined && needsPriority)
-    DEFERRED_CALLS.set(incoming, (hasPriority) => {
-      if (!hasPriority()) overload.takeBack(admission);
-      return admission.isTakenBack ? CHECK_REFUSAL : undefined;
-    });
-  return admission;
+  const findCallsError = (hasPriority: () => boolean): ProblemError | undefined => {
+    if (!hasPriority()) overload.takeBack(admission);
+    return admission.isTakenBack ? CHECK_REFUSAL : undefined;
+  };
+  return { admission, deferred: { findCallsError } };
 }
 
 function nameCaller(access: Authenticator | undefined, { headers, socket }: IncomingMessage): string {
@@ -74,7 +74,7 @@ function nameCaller(access: Authenticator | undefined, { headers, socket }: Inco
 }
 
 /**
- * Responds with the refusal, or returns false if the request's route must do so.
+ * Responds with the refusal, or returns it if the request's route must do so.
  * @param detail - replaces the text about overload.
  */
 export function refuse(
@@ -82,18 +82,12 @@ export function refuse(
   outgoing: ServerResponse,
   { shed, forwardAuth }: ShedRule,
   detail?: string,
-): boolean {
+): DeferredRefusal | undefined {
   const usual = shed === "check" || shed === "eachCall" ? CHECK_REFUSAL : REFUSAL;
   const refusal = detail === undefined ? usual : new ProblemError(usual.code, detail);
   // Each call of `/v1/calls` gets the refusal that it would get alone.
-  if (shed === "eachCall") {
-    DEFERRED_CALLS.set(incoming, () => refusal);
-    return false;
-  }
-  if (incoming.headers.origin !== undefined && forwardAuth !== true) {
-    DEFERRED.set(incoming, refusal);
-    return false;
-  }
+  if (shed === "eachCall") return { findCallsError: () => refusal };
+  if (incoming.headers.origin !== undefined && forwardAuth !== true) return { shedError: refusal };
   const requestId = makeRequestId();
   const body = problemText(refusal.code, refusal.details, { requestId });
   outgoing.writeHead(ERRORS[refusal.code].status, {
@@ -104,7 +98,7 @@ export function refuse(
     "X-Request-Id": requestId,
   });
   outgoing.end(body);
-  return true;
+  return undefined;
 }
 
 /**
@@ -116,17 +110,7 @@ export function refuseOverload(
   incoming: IncomingMessage,
   outgoing: ServerResponse,
   rule: ShedRule,
-): boolean {
+): DeferredRefusal | undefined {
   if (rule.shed !== "eachCall" && overload.chargeRefusal()) outgoing.shouldKeepAlive = false;
   return refuse(incoming, outgoing, rule);
-}
-
-/** The error with which a route must refuse its request, if {@link refuse} has left that to it. */
-export function findShedError({ env }: ApiContext): ProblemError | undefined {
-  return env?.incoming && DEFERRED.get(env.incoming);
-}
-
-/** The error with which `/v1/calls` must refuse each of its calls, if any. */
-export function findCallsError({ env }: ApiContext, hasPriority: () => boolean): ProblemError | undefined {
-  return env?.incoming && DEFERRED_CALLS.get(env.incoming)?.(hasPriority);
 }
