@@ -14,15 +14,27 @@ const UNIX_TIME = /^[1-3](?:[0-9]{3}){3,6}(?:\.[0-9]+)?$/;
 export interface Content {
   /** The kind of most cells. `other` fits neither a key nor a value. */
   readonly kind: "integer" | "fraction" | "text" | "other";
+  /** The kind of the numbers, if the only other cell is one text, such as "not kept". */
+  readonly mixedKind: "integer" | "fraction" | undefined;
+  /** Whether the cells have no number and at most one text, so that later rows decide what the column holds. */
+  readonly isUndecided: boolean;
   readonly isDistinct: boolean;
   /** Whether the cells count up from 0 or 1. */
   readonly isRowNumber: boolean;
   readonly isUnixTime: boolean;
 }
 
-/** @param cells - the cells that are not empty. */
-export function describeContent(cells: readonly string[]): Content {
-  const kinds = cells.filter((cell) => !PLACEHOLDER.test(cell)).map(classify);
+/**
+ * @param cells - the cells that are not empty.
+ * @param name - the column's name, which a repeated header puts among the cells.
+ */
+export function describeContent(cells: readonly string[], name = ""): Content {
+  const known = cells.filter((cell) => !PLACEHOLDER.test(cell));
+  const kinds = known.map(classify);
+  const numbers = kinds.filter(isNumber);
+  const texts = new Set(
+    known.flatMap((cell, index) => (isNumber(kinds[index]) || cell === name ? [] : cell.toLowerCase())),
+  );
   const isMost = (...some: readonly string[]): boolean =>
     kinds.filter((kind) => some.includes(kind)).length * 2 > kinds.length;
   const isNumeric = isMost("integer", "fraction") && !isRanking(cells);
@@ -30,10 +42,20 @@ export function describeContent(cells: readonly string[]): Content {
   const first = cells[0] === "0" ? 0 : 1;
   return {
     kind: isNumeric ? numeric : isMost("text") || isRanking(cells) ? "text" : "other",
+    mixedKind: numbers.length > 0 && texts.size === 1 ? findNumberKind(numbers) : undefined,
+    isUndecided: numbers.length === 0 && texts.size <= 1,
     isDistinct: new Set(cells).size === cells.length,
     isRowNumber: cells.length > 1 && cells.every((cell, index) => cell === String(first + index)),
     isUnixTime: kinds.length > 0 && cells.every((cell) => UNIX_TIME.test(cell) || PLACEHOLDER.test(cell)),
   };
+}
+
+function isNumber(kind: Content["kind"] | undefined): boolean {
+  return kind === "integer" || kind === "fraction";
+}
+
+function findNumberKind(numbers: readonly Content["kind"][]): Content["mixedKind"] {
+  return numbers.filter((kind) => kind === "fraction").length * 2 > numbers.length ? "fraction" : "integer";
 }
 
 /** Whether the cells are ordinals that count up, as in `1.`, `2.`, `2.` and `4.`. */

@@ -11,7 +11,7 @@ export class KeyHashes {
       larger.set(this.#hashes);
       this.#hashes = larger;
     }
-    this.#hashes[this.#count] = hash(key);
+    this.#hashes[this.#count] = hashKey(key);
     this.#count += 1;
   }
 
@@ -20,19 +20,24 @@ export class KeyHashes {
    * same hash, so the caller must compare the keys that pass.
    */
   suspects(): ((key: string) => boolean) | undefined {
-    const sorted = this.#hashes.subarray(0, this.#count).sort();
+    this.sort();
+    const sorted = this.#hashes.subarray(0, this.#count);
     const repeated = new Set<number>();
     for (const [index, one] of sorted.entries()) if (one === sorted[index + 1]) repeated.add(one);
-    return repeated.size === 0 ? undefined : (key) => repeated.has(hash(key));
+    return repeated.size === 0 ? undefined : (key) => repeated.has(hashKey(key));
+  }
+
+  sort(): void {
+    this.#hashes.subarray(0, this.#count).sort();
   }
 
   get size(): number {
     return this.#count;
   }
 
-  /** Returns the first position of the key's hash, if any key has that hash. Call it after `suspects`, which sorts the hashes. */
+  /** Returns the first position of the key's hash, if any key has that hash. Call it after `sort` or `suspects`. */
   find(key: string): number | undefined {
-    const wanted = hash(key);
+    const wanted = hashKey(key);
     let low = 0;
     let high = this.#count;
     while (low < high) {
@@ -45,7 +50,7 @@ export class KeyHashes {
 }
 
 /** Combines two 32-bit hashes into 53 bits, the most that a `number` holds exactly. */
-function hash(key: string): number {
+export function hashKey(key: string): number {
   let high = 0x811c9dc5;
   let low = 0x41c6ce57;
   for (let index = 0; index < key.length; index += 1) {

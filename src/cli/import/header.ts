@@ -17,7 +17,7 @@ export interface Start {
 }
 
 /** Matches a cell that has a digit before any letter, such as `$40` or `12 pcs`. */
-const STARTS_WITH_DIGIT = /^[^\p{L}0-9]*[0-9]/u;
+export const STARTS_WITH_DIGIT: RegExp = /^[^\p{L}0-9]*[0-9]/u;
 /** Matches such a cell if it is a name, as in `2014 World Cup`, `2026_sales` or `7 day average`. */
 const NAME_WITH_DIGIT = /^(?:(?:19|20)[0-9]{2}[ _]\p{L}|[0-9]+[ _-]?\p{L}+[ _]\p{L}{3})/u;
 /** Matches the first cell of a comment, of Excel's `sep=;`, or of a labeled line such as `Exported:,2026-01-31`. */

@@ -11,7 +11,7 @@ import { tableLayout } from "./table.ts";
 const CLOUD_EVENTS = /"specversion"\s*:\s*"|^(?=.*\bspecversion\b)(?=.*\bsource\b)/;
 
 /** Matches a Markdown fence or a comment above a JSON object, which would make the file look like a table. */
-const ABOVE_JSON = /^(?:```|\/\/|#).*\n\s*\{\s*"/;
+const ABOVE_JSON = /^(?:```|\/\/|#).*\n\s*(?:\[\s*)?\{\s*"/;
 
 /** @throws {ImportError} if the format or the columns are ambiguous. */
 export async function detectLayout(source: Source, options: LayoutOptions): Promise<Layout> {

@@ -11,7 +11,15 @@ import { parseMember } from "./json-text.ts";
 import type { Layout, LayoutOptions, OtherRow } from "./layout.ts";
 import { readBeginning } from "./read.ts";
 import type { Source } from "./source.ts";
-import { describeColumns, describeTable, findExtraCells, findRemark, sampleTable } from "./table.ts";
+import { FENCE, isFence } from "./stray-lines.ts";
+import {
+  describeColumns,
+  describeTable,
+  findExtraCells,
+  findRemark,
+  findUnitsLine,
+  sampleTable,
+} from "./table.ts";
 
 export interface RecordRow extends Pick<Cells, "zeroDashes"> {
   readonly kind: "data";
@@ -22,6 +30,8 @@ export interface RecordRow extends Pick<Cells, "zeroDashes"> {
 
 export interface Records extends Pick<Layout, "name" | "unit" | "unlikelyMark" | "notes"> {
   readonly columns: readonly Column[];
+  /** The line of a table that looks like a row of units. */
+  readonly unitsLine?: number | undefined;
   readonly rows: () => AsyncGenerator<readonly (RecordRow | OtherRow)[], void, void>;
 }
 
@@ -63,7 +73,7 @@ export async function readRecords(
         );
       });
   }
-  return { ...describeTable(start, separator), columns, rows };
+  return { ...describeTable(start, separator), columns, unitsLine: findUnitsLine(sample, start), rows };
 }
 
 const SAMPLE_CELLS = 100;
@@ -94,6 +104,7 @@ async function jsonRecords(source: Source, beginning: string, options: LayoutOpt
         if (text.trim() === "") return [];
         const item = parseMember(text);
         if (isObject(item)) return { kind: "data", line, cells: flatten(item, "", []) };
+        if (isFence(text)) return { kind: "invalid", line, ...FENCE };
         return { kind: "invalid", line, why: "this is not a JSON object", advice: "one object for each row" };
       });
   }
