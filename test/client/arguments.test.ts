@@ -12,6 +12,16 @@ const MISTAKES: readonly [string, (client: RaftallyClient) => Promise<unknown>, 
   ["a key that is a number", (client) => client.get(5 as never), "INVALID_KEY"],
   ["a number as text", (client) => client.increment("k", { by: "5" as never }), "INVALID_BODY"],
   ["null for a number", (client) => client.set("k", null as never), "INVALID_BODY"],
+  [
+    "a hold that is undefined, which would be a sale",
+    (client) => client.increment("k", { by: -2, event: "cart", hold: undefined as never }),
+    "INVALID_BODY",
+  ],
+  [
+    "a hold that is undefined in a batch",
+    (client) => client.batch([{ key: "k", by: -2, event: "cart", hold: undefined as never }]),
+    "INVALID_BODY",
+  ],
   ["a misspelt field", (client) => client.increment("k", { By: 5 } as never), "INVALID_BODY"],
   [
     "idempotencyKey in the amount argument instead of the options",

@@ -110,14 +110,15 @@ const resize = command({
   summary: "change the amount of a hold",
   about: [
     "Sets the amount held for ID to AMOUNT, adjusts the counter by the difference, and prints the " +
-      "counter's value. If the new value would exceed --min or --max, the hold is left unchanged.",
+      "counter's value. AMOUNT must have the hold's sign, or be 0. If the new value would exceed --min, --max or the quota " +
+      "of a policy, the hold is left unchanged.",
     IN_PERIOD,
   ],
   positionals: ["KEY", "[ID]", "[AMOUNT]"],
   options: {
     min: optional("min", {
       placeholder: "N",
-      help: "Refuse the change if the new value would be less than N.",
+      help: "Refuse the change if the new value would be less than N. For a negative AMOUNT, the default is 0.",
       read: int64,
     }),
     max: SHARED.max,
@@ -131,7 +132,7 @@ const resize = command({
   examples: [
     {
       description: "change a reservation to three apples",
-      line: "raftally resize stock:apples order-17 -3 --min 0",
+      line: "raftally resize stock:apples order-17 -3",
     },
   ],
   exits: WRITE_EXITS,

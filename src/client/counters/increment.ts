@@ -35,7 +35,7 @@ export interface Increment extends PeriodOptions {
    * the hold is deleted with it.
    */
   readonly hold?: string | Date;
-  /** Makes `expires` and `hold` replace an existing expiry. */
+  /** Makes `expires` and `hold` replace an existing expiry. With `event` and without `by`, a hold that has ended gets HOLD_NOT_FOUND. */
   readonly renew?: boolean;
 }
 
@@ -56,7 +56,8 @@ export const INCREMENT: { readonly [Name in keyof Increment]-?: Option<NonNullab
   event: STRING,
   onLimit: STRING,
   expires: TIME,
-  hold: TIME,
+  // An increment that has lost its `hold` would be a permanent sale.
+  hold: { ...TIME, expected: `${TIME.expected}, or be omitted`, refusesUndefined: true },
   renew: BOOLEAN,
   ...PERIOD,
 };

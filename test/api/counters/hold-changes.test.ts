@@ -77,7 +77,7 @@ describe("resizing a hold", () => {
   });
 
   it("is refused with the remaining room below `max` if shrinking a negative hold would exceed `max`", async () => {
-    await succeed("resize", { once: "cart", by: -5 });
+    await succeed("resize", { once: "cart", by: -5, min: -9 });
     const response = await send("resize", { once: "cart", by: -1, min: -9, max: -1 });
     expect(await expectRefusal(response, "LIMIT_REACHED")).toMatchObject({ value: -3, remaining: 2 });
   });

@@ -137,8 +137,12 @@ export class Billing {
     const hold = prng.pick(this.#holds);
     const { key, once: id, per, at } = hold;
     const period = per === undefined ? {} : this.#period(per, at);
-    const by = (hold.by < 0n ? -1n : 1n) * BigInt(prng.between(0, 5));
+    const by = (hold.by < 0n ? -1n : 1n) * BigInt(prng.between(-1, 5));
     const dice = prng.real();
+    if (dice < 0.03) {
+      const expiry = { ...this.#holdExpiry(), holds: true, renews: true } as const;
+      return { ...asEvent({ ...hold, by: 1n, expiry, ...period }), event: { lacksAmount: true } };
+    }
     if (dice < 0.07) return { ...hold, by, ...period };
     if (dice < 0.15)
       return { ...hold, expiry: { ...this.#timestamp(), holds: true, renews: true }, ...period };

@@ -28,18 +28,20 @@ class EventMaker {
   #time = 5 * PERIOD_MS;
   #hasEvents = false;
   #repeatsKeys = false;
+  #takesStock = false;
 
   constructor(seed: number) {
     this.#prng = new Prng(seed);
     this.#usualChoice = seed % 4;
   }
 
-  entry(format: 3 | 4 | 6): Payload & { items: Item[] } {
+  entry(format: 3 | 4 | 6 | 13): Payload & { items: Item[] } {
     const prng = this.#prng;
     const elapsed = prng.pick([0, 10, 10, 20]);
     this.#time += elapsed;
     this.#hasEvents = format >= 4;
     this.#repeatsKeys = format >= 6;
+    this.#takesStock = format >= 13;
     const time = this.#time;
     const periods = new Map([
       ["day utc", periodAround(time)],
@@ -70,9 +72,9 @@ class EventMaker {
 
   #change(key: string, id: string): Change {
     const prng = this.#prng;
-    const by = prng.chance(0.03)
-      ? prng.pick([INT64_MAX, INT64_MIN])
-      : prng.pick([2n, 2n, 2n, 1n, 4n, 0n, -2n]);
+    const amounts = this.#takesStock ? [2n, 1n, 4n, 0n, -2n, -2n, -4n] : [2n, 2n, 2n, 1n, 4n, 0n, -2n];
+    const by = prng.pick(prng.chance(0.03) ? [INT64_MAX, INT64_MIN] : amounts);
+    if (this.#takesStock && prng.chance(0.2)) return this.#changeHold(key, id, by);
     const dice = prng.real();
     if (dice < 0.06) return remove(key);
     if (dice < 0.08) return set(key, prng.pick([0n, INT64_MAX, INT64_MIN]));
@@ -89,6 +91,14 @@ class EventMaker {
       ...options,
       event: { ...at, ...(!isHold && prng.chance(0.15) && { allocates: true }) },
     });
+  }
+
+  #changeHold(key: string, id: string, by: bigint): Change {
+    const prng = this.#prng;
+    if (prng.chance(0.6))
+      return { kind: "resizeHold", key, id, by, ...(prng.chance(0.3) && { min: -5n }), ...this.#period() };
+    const expiry = { afterMs: 100, holds: true, renews: true } as const;
+    return add(key, 1n, { once: id, event: { lacksAmount: true }, expiry, ...this.#period(true) });
   }
 
   #limits(): Pick<Add, "min" | "max" | "saturate"> {
@@ -129,7 +139,7 @@ class EventMaker {
 export function eventHistory(
   seed: number,
   entries: number = 40,
-  format: 4 | 6 = 4,
+  format: 4 | 6 | 13 = 4,
 ): readonly (Payload & { items: Item[] })[] {
   const maker = new EventMaker(seed);
   const upgradeAt = (seed % 3) * 5;

@@ -48,9 +48,13 @@ export const RARE_BUDGET_CASES = [
 ] as const;
 
 /** These rules need payload format 13. */
-export const LABEL_CASES = ["total budgets reported beside a tighter one"] as const;
+export const CAP_CASES = [
+  "total budgets reported beside a tighter one",
+  "resizes allowed by a quota",
+  "resizes refused by a quota",
+] as const;
 
-export type BudgetCase = (typeof BUDGET_CASES | typeof RARE_BUDGET_CASES | typeof LABEL_CASES)[number];
+export type BudgetCase = (typeof BUDGET_CASES | typeof RARE_BUDGET_CASES | typeof CAP_CASES)[number];
 
 const TOTAL = "total";
 

@@ -47,7 +47,14 @@ export const LIMIT_EVENT_CASES = [
   "lateEvents refused because counters would expire first",
 ] as const;
 
-export type EventCase = (typeof ADD_EVENT_CASES | typeof LIMIT_EVENT_CASES)[number];
+/** These rules need payload format 13. */
+export const SAFE_HOLD_CASES = [
+  "renewals of a lost hold refused",
+  "amounts with the other sign refused",
+  "resizes stopped at 0",
+] as const;
+
+export type EventCase = (typeof ADD_EVENT_CASES | typeof LIMIT_EVENT_CASES | typeof SAFE_HOLD_CASES)[number];
 
 /** `eventAt` is set if an event has made the hold. */
 export type Hold = ExpiryRow & {

@@ -545,6 +545,42 @@ export class NaiveLimiter {
     return this.#openBudgets(key, labels)?.checkResize(hold?.id ?? "", by);
   }
 
+  /**
+   * Returns what the quota has left if it refuses the resize.
+   * @param unpaid - the usage of the running batch, which the ledger pays afterwards.
+   */
+  checkGrowth({ key, hold, eventAt }: Hold, by: bigint, unpaid: bigint, now: number): bigint | undefined {
+    const growth = by - (hold?.by ?? 0n);
+    const policy = this.hasTightCaps && growth > 0n ? this.#findOwner(key, now) : undefined;
+    if (policy === undefined) return undefined;
+    const [name = "", subject = ""] = key.split(":");
+    const { rule, enforce } = this.#findRule(policy, { policy: name, subject });
+    const period = enforce ? this.#findBilledPeriod(policy, key) : undefined;
+    if (period === undefined) return undefined;
+    const max =
+      period.until > now ? rule.max : policy.history.maxAt(subject, period.until - 1, period.nominalUntil);
+    const counted = this.#count({ key, period }, { ...rule, max }, true);
+    const { value = 0n, held = 0n } = counted;
+    const account = policy.credits.attach(counted.showing?.({ value, held: held + unpaid }) ?? counted, {
+      ...{ subject, period, now, at: eventAt ?? now, reservedAt: eventAt, notifyAt: [] },
+      reserved: eventAt === undefined ? undefined : hold?.by,
+      isBlocked: policy.overrides.get(subject)?.max === 0n,
+      maxOverage: rule.maxOverage ?? 0n,
+    });
+    const left = account.capacity + (account.extraAt?.(now) ?? 0n) - account.usedAt(now);
+    const fits = growth <= left || account.fitsLate?.(growth) === true;
+    this.#note(fits ? "resizes allowed by a quota" : "resizes refused by a quota");
+    return fits ? undefined : clamped(most(0n, left));
+  }
+
+  #findBilledPeriod(policy: Policy, key: string): NaivePeriod | undefined {
+    const stored = policy.periods.find(key);
+    if (stored !== undefined && !stored.isEstimated) return stored;
+    const bounds = this.#isStray(policy, key) ? undefined : this.#estimateBounds(policy, key);
+    const counter = this.#counter(key);
+    return bounds && counter && (stored ?? estimatedPeriod(key, bounds, counter));
+  }
+
   payDirectUsage(change: DirectUsage, now: number): void {
     const [name = "", subject = ""] = change.key.split(":");
     const policy = this.policies.get(name);
@@ -1516,7 +1552,7 @@ export class NaiveLimiter {
     }
     const policy = this.policies.get(limit.policy);
     if (policy === undefined) return "POLICY_NOT_FOUND";
-    const { settings, overrides, closedUpTo } = policy;
+    const { settings, overrides } = policy;
     if (!isResolved(settings, limit)) return "POLICY_CHANGED";
     this.#note(
       "mapped addresses counted by default",
@@ -1533,15 +1569,8 @@ export class NaiveLimiter {
       return "POLICY_CHANGED";
     }
     this.#note("checks under an override", overrides.has(limit.subject));
-    const planned = this.plans.limit(limit, this.#now);
-    this.#note("checks under a plan", planned !== undefined);
-    const {
-      max = planned?.max ?? settings.max,
-      burst = planned?.burst ?? settings.burst,
-      enforce = planned?.enforce ?? settings.enforce,
-      maxOverage = planned?.maxOverage ?? settings.maxOverage,
-    } = overrides.get(limit.subject) ?? {};
-    const rule = { ...settings, max, burst, maxOverage, closedUpTo };
+    this.#note("checks under a plan", this.plans.limit(limit, this.#now) !== undefined);
+    const { rule, enforce } = this.#findRule(policy, limit);
     const opened =
       this.isLegacy || eras.length === 0
         ? this.#account(limit, rule, eras)
@@ -1549,6 +1578,17 @@ export class NaiveLimiter {
     return typeof opened === "string"
       ? opened
       : { ...opened, isEnforced: enforce, block: this.#block(limit, settings) };
+  }
+
+  #findRule({ settings, overrides, closedUpTo }: Policy, owner: { policy: string; subject: string }) {
+    const planned = this.plans.limit(owner, this.#now);
+    const {
+      max = planned?.max ?? settings.max,
+      burst = planned?.burst ?? settings.burst,
+      enforce = planned?.enforce ?? settings.enforce,
+      maxOverage = planned?.maxOverage ?? settings.maxOverage,
+    } = overrides.get(owner.subject) ?? {};
+    return { rule: { ...settings, max, burst, maxOverage, closedUpTo }, enforce };
   }
 
   /** A scheduled anchor that exceeds `CALENDARS_MAX` is dropped without a new serial, so a check in flight can still bring its calendar. */

@@ -22,6 +22,7 @@ import type { PutOverride } from "../../features/plans/override-changes.ts";
 import type { PutPlan } from "../../features/plans/plan-changes.ts";
 import { Decoder } from "../../storage/transaction/decoder.ts";
 import type { Definition } from "../../storage/transaction/definition.ts";
+import { isRefusedByPolicy } from "../../storage/transaction/results.ts";
 import type { Transaction } from "../../storage/transaction/transaction.ts";
 import type { Outcome } from "../../types.ts";
 import { OPEN_SESSION, type OpenSession } from "./open-session.ts";
@@ -100,8 +101,8 @@ export function perform(transaction: Transaction, operation: Operation, tenant: 
   if (directUsage.length + newPeriods.length > 0) payDirectUsage(transaction);
   if (outcome.kind === "done" || outcome.limit === undefined || !transaction.behavior.reportsRequiredRanges)
     return outcome;
-  // No value of the counter makes room in a budget.
-  if (outcome.limit.budget !== undefined) return outcome;
+  // The room in a budget or a quota is no range of the counter's values.
+  if (isRefusedByPolicy(outcome.limit)) return outcome;
   const ranges = requiredRanges(transaction, changesOf(operation));
   if (ranges === undefined) return outcome;
   return { ...outcome, limit: { ...outcome.limit, required: { time: transaction.totals.time, ranges } } };

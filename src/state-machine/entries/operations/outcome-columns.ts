@@ -235,19 +235,21 @@ class Packer {
     const fields =
       flagIfSet(limit?.expiry, HAS_EXPIRY) |
       flagIfSet(limit?.required, HAS_RANGES) |
-      flagIfSet(limit?.budget, HAS_BUDGET);
+      flagIfSet(limit?.budget, HAS_BUDGET) |
+      flagIfSet(limit?.leftInQuota, HAS_AMOUNT);
     this.#number(REFUSED | replayed | flagIfSet(limit, HAS_LIMIT) | fields);
     this.#string(code);
     this.#string(detail);
     this.#number(position);
     if (limit === undefined) return;
     this.#int64(limit.value);
-    const { expiry, budget, required } = limit;
+    const { expiry, budget, leftInQuota, required } = limit;
     if (expiry !== undefined) {
       this.#number(expiry.at);
       this.#number(expiry.inMs);
     }
     if (budget !== undefined) this.#budget(budget);
+    if (leftInQuota !== undefined) this.#int64(leftInQuota);
     if (required === undefined) return;
     this.#number(required.time);
     this.#number(required.ranges.length);
@@ -422,6 +424,7 @@ class Unpacker {
     const limit: Draft<MetLimit> = { value: this.#int64() };
     if ((flags & HAS_EXPIRY) !== 0) limit.expiry = { at: this.#number(), inMs: this.#number() };
     if ((flags & HAS_BUDGET) !== 0) limit.budget = this.#budget();
+    if ((flags & HAS_AMOUNT) !== 0) limit.leftInQuota = this.#int64();
     if ((flags & HAS_RANGES) !== 0)
       limit.required = {
         time: this.#number(),

@@ -5,6 +5,7 @@
 
 import { digestAdd, digestRemove, type Hash52 } from "../../../base/index.ts";
 import { isRefusal } from "../../features/limiter/verdict.ts";
+import { isRefusedByPolicy } from "../../storage/transaction/results.ts";
 import { liveSession } from "../../storage/transaction/sessions.ts";
 import { type OpenSessionRow, refused, type Transaction } from "../../storage/transaction/transaction.ts";
 import { outcomeRowHash } from "../../storage/working-set/outcome-rows.ts";
@@ -290,7 +291,7 @@ const TRANSIENT: ReadonlySet<RefusalCode> = new Set<RefusalCode>([
 /**
  * Whether to remember this outcome for retries. Usage is not remembered, because its events make a retry safe. Two
  * refusals are remembered only for a marked retry: that of a limit check, which a read can refuse too, and LIMIT_REACHED
- * if a budget refuses or a counter with a limit has holds, so that the request can run again when there is room.
+ * if a policy refuses or a counter with a limit has holds, so that the request can run again when there is room.
  */
 export function isRemembered(outcome: Outcome, operation: Operation, token: IdempotencyToken): boolean {
   const isRetry = token.isRetry === true;
@@ -301,7 +302,7 @@ export function isRemembered(outcome: Outcome, operation: Operation, token: Idem
     return isRetry || outcome.verdicts?.some(isRefusal) === false;
   }
   if (outcome.kind !== "refused" || isRetry) return true;
-  if (outcome.limit?.budget !== undefined) return false;
+  if (outcome.limit !== undefined && isRefusedByPolicy(outcome.limit)) return false;
   return outcome.limit?.required?.ranges.some(({ hasHolds }) => hasHolds) !== true;
 }
 

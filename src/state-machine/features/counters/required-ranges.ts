@@ -7,15 +7,15 @@ import { INT64_MAX, INT64_MIN } from "../../../base/index.ts";
 import type { Draft } from "../../storage/encoding/wire.ts";
 import { NEVER } from "../../storage/transaction/expiry.ts";
 import type { OpenCounter } from "../../storage/transaction/open-counters.ts";
-import type { Transaction } from "../../storage/transaction/transaction.ts";
-import type { RequiredRange } from "../../types.ts";
+import type { CommandRefusal, Transaction } from "../../storage/transaction/transaction.ts";
+import type { Changed, RequiredRange } from "../../types.ts";
 import { clampToInt64 } from "../../validate.ts";
 import { eventTargets, settlement } from "./operations/add.ts";
 import type { Add } from "./operations/add-options.ts";
 import { type Change, changeDefinition } from "./operations/changes.ts";
 import { findCounter, heldAmount } from "./operations/holds.ts";
 import { findTarget, type Target } from "./operations/period-change.ts";
-import type { ResizeHold } from "./operations/resize-hold.ts";
+import { type ResizeHold, withDefaultMin } from "./operations/resize-hold.ts";
 
 interface Step extends Target {
   readonly change: Change;
@@ -61,7 +61,8 @@ type Ranges = ReadonlyMap<OpenCounter, Draft<RequiredRange>>;
 function findStep(transaction: Transaction, change: Change): Step | undefined {
   if (change.kind === "resolveHold" || change.kind === "resizeHold") {
     const counter = findCounter(transaction, change);
-    return counter && { change, counter, period: undefined };
+    const limited = change.kind === "resizeHold" ? withDefaultMin(change, transaction.behavior) : change;
+    return counter && { change: limited, counter, period: undefined };
   }
   const target = findTarget(transaction, change);
   if (target === undefined || change.kind !== "add" || change.event === undefined)
@@ -127,14 +128,14 @@ function addLimits(transaction: Transaction, steps: readonly Step[], ranges: Ran
       const followsHolds = "withoutHolds" in change && range.resetAt === NEVER;
       if ((change.kind === "set" && !followsHolds) || change.kind === "delete") overwritten.add(counter);
       if (!isLimited(change)) {
-        changeDefinition(change).effect(transaction, change, revision);
+        applyUnlimited(transaction, change, revision);
         continue;
       }
       const { min = INT64_MIN, max = INT64_MAX, ...unlimited } = change;
       const before = counter.value;
       const id = change.kind === "add" ? change.once : undefined;
       const isRepeat = id !== undefined && writeSet.id(counter, id).isPresent;
-      const result = changeDefinition(unlimited).effect(transaction, unlimited, revision);
+      const result = applyUnlimited(transaction, unlimited, revision);
       const by = change.kind === "add" ? change.by : counter.value - before;
       if (isRepeat || (by === 0n && change.kind === "resizeHold")) continue;
       const after = "code" in result ? before + by : counter.value;
@@ -145,6 +146,12 @@ function addLimits(transaction: Transaction, steps: readonly Step[], ranges: Ran
   });
   totals.revision = revision;
   totals.holdsEnded = holdsEnded;
+}
+
+/** @param change - has no limit that can refuse it. A resize must not get its default `min` instead. */
+function applyUnlimited(transaction: Transaction, change: Change, base: number): Changed | CommandRefusal {
+  const unlimited = change.kind === "resizeHold" ? { ...change, min: INT64_MIN } : change;
+  return changeDefinition(unlimited).effect(transaction, unlimited, base);
 }
 
 /** @param room - how far the result may move before it passes a limit; negative if it has passed the limit. */

@@ -25,6 +25,18 @@ interface IncomingEvent {
 
 const conflict = (detail: string): CommandRefusal => ({ code: "EVENT_CONFLICT", detail });
 
+/** A hold of -2 that became 2 would create stock. An amount of 0 has no sign, so it passes. */
+export function refuseOtherSign(
+  behavior: Behavior,
+  held: bigint,
+  amount: bigint,
+): CommandRefusal | undefined {
+  if (!behavior.keepsSignOfHold || held * amount >= 0n) return undefined;
+  return conflict(
+    `The ID holds ${held}, but ${amount} has the other sign. Send ${-amount}, or release the hold.`,
+  );
+}
+
 export function refuseNameless(subject: string): CommandRefusal | undefined {
   if (subject !== "" && subject !== "." && subject !== "..") return undefined;
   return conflict('The subject cannot be empty, "." or "..", because no URL could show or erase it.');
@@ -39,6 +51,7 @@ export function refuseEvent(behavior: Behavior, event: IncomingEvent): CommandRe
         ? `The ID holds ${reserved}, so its event needs an amount.`
         : `The event has no amount, but its ID holds ${reserved}. Send the amount that was used.`,
     );
+  if (source === "increment") return refuseOtherSign(behavior, event.reserved ?? 0n, event.amount);
   const isBilled = source === "usage" || (subject !== undefined && behavior.checksLikeUsage);
   if (!isBilled || !event.hasPeriod || !behavior.refusesImplausibleUsage) return undefined;
   // A check may book a later period, and may count an anonymous pool in a quota that is not invoiced.

@@ -10,7 +10,7 @@ import { isSubjectOutdated } from "../../storage/rules/ip-subjects.ts";
 import { findOverrideAt } from "../../storage/rules/plan-calendars.ts";
 import type { RuleRows } from "../../storage/rules/rule-rows.ts";
 import { calendarSerial, NO_POLICY, POLICY_CHANGED } from "../../storage/rules/rules.ts";
-import type { PolicySettings, PolicySubject, Rule } from "../../storage/rules/types.ts";
+import type { Override, PolicySettings, PolicySubject, Rule } from "../../storage/rules/types.ts";
 import { eventsDropped } from "../../storage/transaction/results.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
 import { SubjectPeriods } from "../books/subject-periods.ts";
@@ -179,8 +179,19 @@ function findRule(view: LimitView, rules: RuleRows, limit: Limit): FoundRule | C
   if (ofOtherVersion !== undefined || isOutside(time, resolved) || isOutside(now, running))
     return POLICY_CHANGED;
   if (resolved?.serial !== (settings.unit && calendarSerial(policy, override))) return POLICY_CHANGED;
+  return findSubjectRule(view, owner, override);
+}
+
+/** Each setting comes from the subject's override, or else from its plan, or else from the policy. */
+export function findSubjectRule(
+  view: LimitView,
+  owner: PolicySubject,
+  override: Override | undefined,
+): FoundRule & { readonly history: LimitHistory } {
+  const { policy, subject } = owner;
+  const { settings } = policy;
   const own = override?.settings;
-  const planned = policy.plans ? view.plans.limit(policy, subject, now) : undefined;
+  const planned = policy.plans ? view.plans.limit(policy, subject, view.time) : undefined;
   const rule =
     (own ?? planned) === undefined
       ? settings
@@ -204,6 +215,17 @@ function findMaxBefore(
   time: number,
 ): bigint {
   return history === undefined || time > view.time ? rule.max : history.maxBefore(time);
+}
+
+/** A period that has ended keeps the `max` that it had last. */
+export function ruleInPeriod(
+  view: LimitView,
+  rule: FoundRule["rule"],
+  history: LimitHistory | undefined,
+  period: CounterTarget["period"],
+): FoundRule["rule"] {
+  const max = findMaxBefore(view, { rule, history }, period?.until ?? Number.POSITIVE_INFINITY);
+  return max === rule.max ? rule : { ...rule, max };
 }
 
 function listRates(view: LimitView, found: FoundRule, since: number): { since: number; max: bigint }[] {
@@ -240,8 +262,7 @@ function openCounter(view: LimitView, limit: Limit, found: FoundRule): Charge | 
     owner === undefined && view.behavior.capsWindowExpiry && view.refuseWrite(target, "expire") !== undefined;
   const rule = keepsExpiry ? { ...found.rule, windowMs: undefined, keepMs: undefined } : found.rule;
   const history = target.period && found.history?.forPeriod(target.period);
-  const max = findMaxBefore(view, { rule, history }, target.period?.until ?? Number.POSITIVE_INFINITY);
-  const dated = max === rule.max ? rule : { ...rule, max };
+  const dated = ruleInPeriod(view, rule, history, target.period);
   const { key, period } = target;
   const reservedAt = event?.state === "held" ? event.event?.at : undefined;
   const reserved = reservedAt === undefined ? undefined : event?.hold?.hold?.by;

@@ -3,7 +3,7 @@
  * must be equal on all nodes, so do not reword them.
  */
 
-import type { Changed, ExpectedRevision, Period } from "../../types.ts";
+import type { Changed, ExpectedRevision, MetLimit, Period } from "../../types.ts";
 import { clampToInt64 } from "../../validate.ts";
 import type { OpenCounter } from "./open-counters.ts";
 import type { CommandRefusal, CounterTransaction } from "./transaction.ts";
@@ -88,6 +88,11 @@ export function isExpiredPeriod({
   readonly detail: string;
 }): boolean {
   return code === "EVENT_TOO_LATE" && detail.endsWith(" has expired.");
+}
+
+/** Whether a policy's budget or quota has refused a resize, and not the request's `min` or `max`. */
+export function isRefusedByPolicy({ budget, leftInQuota }: MetLimit): boolean {
+  return budget !== undefined || leftInQuota !== undefined;
 }
 
 export function overflow(value: bigint, by: bigint): CommandRefusal {

@@ -122,7 +122,7 @@ it("labels convert to an object and back", async () => {
   await fc.assert(property, SEEDED);
 });
 
-it("a verdict's budgets survive both encodings of outcomes, and a resize's budget reaches the front end", async () => {
+it("a verdict's budgets survive both encodings of outcomes, and the cause of a refused resize reaches the front end", async () => {
   const anyBudget = fc.record(
     {
       name: anyBudgetName,
@@ -146,7 +146,7 @@ it("a verdict's budgets survive both encodings of outcomes, and a resize's budge
     const totalBudget = { ...met, name: "total", used: 3n };
     const verdicts = [{ ...quota, isExceeded: false, isEnforced: true, budget: met, totalBudget }];
     const done: Outcome = { kind: "done", results: [], verdicts, time: 1, replayed: false };
-    const limit = { value: 1n, budget: met };
+    const limit = { value: 1n, budget: met, leftInQuota: met.held };
     const refused: Outcome = {
       kind: "refused",
       code: "LIMIT_REACHED",

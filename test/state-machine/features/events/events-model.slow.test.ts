@@ -27,6 +27,7 @@ import {
   type Counter,
   findId,
   LIMIT_EVENT_CASES,
+  SAFE_HOLD_CASES,
   sumHolds,
 } from "../../model/naive-events.ts";
 import { bareOutcomes, NaiveModel } from "../../model/naive-model.ts";
@@ -125,6 +126,16 @@ describe("random histories of usage events", () => {
       expectAgreement(seed, withWorkLimits(eventHistory(seed, 40, 6), seed), reached);
     expect(
       ADD_EVENT_CASES.filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("give the same results as the reference model with the rules for holds of cluster version 14", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= slowCases(60); seed++)
+      expectAgreement(seed, withWorkLimits(eventHistory(seed, 40, 13), seed), reached);
+    expect(
+      SAFE_HOLD_CASES.filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });

@@ -28,7 +28,7 @@ import { applyBoth } from "../../model/apply-both.ts";
 import { auditBudgets } from "../../model/budget-audit.ts";
 import { storedOrder } from "../../model/expiry-order.ts";
 import { withWorkLimits } from "../../model/expiry-trace.ts";
-import { BUDGET_CASES, LABEL_CASES, RARE_BUDGET_CASES } from "../../model/naive-budgets.ts";
+import { BUDGET_CASES, CAP_CASES, RARE_BUDGET_CASES } from "../../model/naive-budgets.ts";
 import { DROP_CASES, RARE_DROP_CASES } from "../../model/naive-drops.ts";
 import { ERASURE_CASES } from "../../model/naive-erasure.ts";
 import {
@@ -157,10 +157,12 @@ function expectAgreement(
   );
 }
 
-/** Applies the later entries of a history in cluster version 14. A third of the seeds have that version from the start. */
+/** Moves the later entries of cluster version 13 to version 14. A third of the seeds skip version 13. */
 function endingInVersion14(makeHistory: typeof budgetHistory): typeof budgetHistory {
   return (seed, entries) =>
-    makeHistory(seed, entries).map((entry, at) => (at < (seed % 3) * 8 ? entry : { ...entry, format: 13 }));
+    makeHistory(seed, entries).map((entry, at) =>
+      entry.format !== 12 || at < (seed % 3) * 12 ? entry : { ...entry, format: 13 },
+    );
 }
 
 describe("the limiter", () => {
@@ -371,9 +373,14 @@ describe("the limiter", () => {
     for (let seed = 1; seed <= sized(16, 200); seed++)
       expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, endingInVersion14(budgetHistory));
     expect(
-      LABEL_CASES.filter((name) => !reached.has(name)),
+      CAP_CASES.filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
+  });
+
+  it("matches the reference model with direct writes to periods, in logs that continue in version 14", () => {
+    for (let seed = 1; seed <= sized(6, 100); seed++)
+      expectAgreement(seed, WIDE, undefined, undefined, endingInVersion14(namedPeriodHistory));
   });
 
   it("matches the reference model when the subjects are IP addresses", () => {

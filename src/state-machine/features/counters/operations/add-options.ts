@@ -54,7 +54,7 @@ export interface Add extends PeriodChoice {
     readonly at?: number;
     /** The add allocates the numbers up to the counter's new value, so only the record of a whole add can repeat it. */
     readonly allocates?: true;
-    /** The request has no `by`, so it settles only a hold of 1. Older nodes ignore this, and so does the fingerprint. */
+    /** The request has no `by`, so it settles only a hold of 1, and renews only a hold that exists. The fingerprint ignores this. */
     readonly lacksAmount?: true;
   };
 }

@@ -37,7 +37,7 @@ import {
 import { CLOCK_SKEW, holdPeriods } from "../period-choice.ts";
 import { ADD_TAGS, checkAdd, decodeAdd, writeAdd } from "./add-codec.ts";
 import { type Add, addParts, digits, optionBytes } from "./add-options.ts";
-import { heldAmount } from "./holds.ts";
+import { heldAmount, NO_HOLD } from "./holds.ts";
 import { findTarget, type Target } from "./period-change.ts";
 
 export const ADD: ChangeDefinition<Add> = defineChange({
@@ -135,6 +135,8 @@ function addEvent(
 /** The ID is free: the add records the event, or holds its amount. */
 function addNewEvent(transaction: CounterTransaction, call: EventCall): Changed | CommandRefusal {
   const { add, target } = call;
+  const isRenewal = add.event?.lacksAmount === true && add.expiry?.holds === true;
+  if (isRenewal && transaction.behavior.renewsOnlyLiveHolds) return NO_HOLD;
   if (transaction.hasDroppedEvents(target.counter)) return eventsDropped(target.counter.key);
   return countEvent(transaction, call, add.expiry?.holds === true ? add : { ...add, once: undefined });
 }

@@ -1,5 +1,6 @@
 /** Resizes a hold: `[16, key, id, by, min?, max?, expiry?, ...period]`. */
 
+import type { Behavior } from "../../../behavior.ts";
 import { refuseType } from "../../../storage/counter-rows/small-value.ts";
 import { decodeExpiry, encodeAmount, encodeExpiry, expiryParts } from "../../../storage/encoding/fields.ts";
 import * as wire from "../../../storage/encoding/wire.ts";
@@ -18,12 +19,13 @@ import {
 import type { CommandRefusal, CounterTransaction } from "../../../storage/transaction/transaction.ts";
 import type { Changed, Expiry, PeriodChoice } from "../../../types.ts";
 import { DECREMENTED_PERIOD } from "../../direct-writes/guards.ts";
+import { refuseOtherSign } from "../../events/event-rules.ts";
 import { CLOCK_SKEW } from "../period-choice.ts";
 import { limitReached, resolve } from "./add.ts";
 import type { Add } from "./add-options.ts";
 import { findCounter, HOLD_RULES, heldAmount, NO_HOLD, periodParts } from "./holds.ts";
 
-/** The difference between the new and the old amount is added to the counter, within `min`, `max` and the hold's budgets. */
+/** The difference between the new and the old amount is added to the counter, within `min`, `max`, and the quota and budgets of a policy. */
 export interface ResizeHold extends PeriodChoice {
   readonly kind: "resizeHold";
   readonly key: string;
@@ -69,6 +71,11 @@ function decodeResizeHold([, key, id, by, min, max, expiry, ...period]: readonly
   return change;
 }
 
+/** A hold does not store its limits, so a resize that takes stock stops at 0. The default is no part of the fingerprint. */
+export function withDefaultMin(resize: ResizeHold, behavior: Behavior): ResizeHold {
+  return behavior.resizesWithinStock && resize.by < 0n ? { min: 0n, ...resize } : resize;
+}
+
 function tryResizeHold(
   transaction: CounterTransaction,
   change: ResizeHold,
@@ -84,12 +91,14 @@ function tryResizeHold(
   const { hold } = held;
   if (hold === undefined || hold.at <= totals.time) return NO_HOLD;
   if (by < 0n && transaction.isPeriod(counter.key)) return DECREMENTED_PERIOD;
+  const otherSign = refuseOtherSign(transaction.behavior, heldAmount(hold), by);
+  if (otherSign !== undefined) return otherSign;
   const at = expiry === undefined ? hold.at : expiryTime(transaction, expiry);
   if (at <= totals.time) return EXPIRY_PASSED;
   const difference = by - heldAmount(hold);
   if (difference === 0n && at === hold.at) return withHold(transaction, counter, id, unchanged(counter));
   if (difference !== 0n) {
-    const add: Add = { ...change, kind: "add", by: difference };
+    const add: Add = { ...withDefaultMin(change, transaction.behavior), kind: "add", by: difference };
     const goal = resolve(counter, add, transaction.behavior);
     if (goal === "overflow") return overflow(counter.value, difference);
     // A hold stays in its period, so the refusal must not suggest waiting for the next period.
