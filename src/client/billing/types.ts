@@ -23,7 +23,10 @@ export interface UsageEvent {
   readonly event: string;
   /** At most 64 bytes, such as a model's name. The default is the label of the reservation. */
   readonly label?: string | undefined;
-  /** The event counts in the budgets of these labels, which never refuse it. A settlement also keeps the other labels of its hold. */
+  /**
+   * The event counts in the budgets of these labels, which never refuse it. It must give each name that its policy has listed
+   * before `at`. A settlement also keeps the other labels of its hold.
+   */
   readonly labels?: Labels | undefined;
   /** When the event happened; now by default. To settle a reservation, pass the `at` of its result, or `limits[i].at` for a list. */
   readonly at?: string | Date | undefined;

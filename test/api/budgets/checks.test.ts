@@ -63,7 +63,7 @@ describe("remaining", () => {
   it("follows the total budget in a subject's usage, whose quota stays unenforced", async () => {
     const api = await start({ enforce: false });
     await api.budget("total", 40);
-    await api.record("large", 45);
+    await api.record("large", 45, { labels: { key: null } });
     const usage = { remaining: 0, quotaRemaining: 55, enforce: false, budget: { name: "total", used: 45 } };
     expect(await api.get(ACME)).toMatchObject(usage);
     expect(await api.get("/v1/subjects/acme")).toMatchObject({ limits: [usage] });
@@ -123,13 +123,18 @@ describe("a check of several limits", () => {
   });
 });
 
-it("a check that lacks a listed name gets an error that names it, but null and usage events pass", async () => {
+it("a check or a usage event that lacks a listed name gets an error that names it, but null passes", async () => {
   const api = await start({ labels: ["key", "project"] });
   const check = { policy: "tokens", subject: "acme", labels: { key: "k1" } };
   await expectRefusal(await api.send("POST", "/v1/limit", check), "POLICY_CONFLICT", /project/);
   const labels = { key: "k1", project: null, model: "large" };
   expect(await api.limit({ ...check, labels })).toMatchObject({ allowed: true });
-  expect(await api.record("bare", 2)).toMatchObject({ status: "counted" });
+  const events = [{ ...check, event: "bare" }];
+  for (const body of [events[0], { events }])
+    await expectRefusal(await api.send("POST", "/v1/usage", body), "POLICY_CONFLICT", /project/);
+  expect(await api.record("bare", 2, { labels: { key: null, project: null } })).toMatchObject({
+    status: "counted",
+  });
   expect([await api.parts("model"), await api.parts("project")]).toEqual([
     { large: 1, null: 2 },
     { null: 3 },
@@ -138,11 +143,14 @@ it("a check that lacks a listed name gets an error that names it, but null and u
 
 it("a statement has the labels of each event, which a settlement keeps unless it names them", async () => {
   const api = await start();
-  await api.reserve("call", 10, { labels: { key: "k1", model: "large", team: "a" } });
-  await api.record("call", 4, { labels: { model: "mini", team: null } });
-  await api.record("bare", 1);
+  await api.reserve("call", 10, { labels: { key: "k1", model: "large", team: "a", user: "ada" } });
+  await api.record("call", 4, { labels: { key: "k1", model: "mini", team: null } });
+  await api.record("bare", 1, { labels: { key: null } });
   const { events } = await api.get(`${COUNTER}/events`);
-  expect((events as Fields[]).map(({ labels }) => labels)).toEqual([{ key: "k1", model: "mini" }, undefined]);
+  expect((events as Fields[]).map(({ labels }) => labels)).toEqual([
+    { key: "k1", model: "mini", user: "ada" },
+    undefined,
+  ]);
 });
 
 it("a resize beyond a budget gets LIMIT_REACHED with that budget, and keeps its hold", async () => {

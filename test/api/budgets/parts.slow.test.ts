@@ -43,7 +43,7 @@ describe("a usage row that is divided by a name", () => {
     const api = await BudgetBench.start();
     const subject = "x".repeat(600);
     await api.useKeys(2_100, subject);
-    await api.record("bare", 50, { subject });
+    await api.record("bare", 50, { subject, labels: { key: null } });
     await api.passTo("2030-02-05T00:00:00Z");
     await api.record("later", 3, { subject, labels: { key: "z" } });
     await api.useKeys(1_001);
@@ -103,7 +103,7 @@ describe("a webhook", () => {
   it("with groupBy gets each period divided by that name", async () => {
     const { api, receive } = await start({ groupBy: "labels.key" });
     await api.record("a", 7, { label: "large", labels: { key: "k1" } });
-    await api.record("bare", 2);
+    await api.record("bare", 2, { labels: { key: null } });
     await api.passTo("2030-02-05T00:00:00Z");
     const [row] = await api.usage("&period=previous&groupBy=labels.key");
     expect(await receive()).toEqual({ policy: "tokens", groupBy: "labels.key", ...row });
@@ -113,7 +113,7 @@ describe("a webhook", () => {
   it("gets parts that add up beyond 1,000 values, and a cursor for the values in its part null", async () => {
     const { api, receive } = await start({ groupBy: "labels.key" });
     await api.useKeys(1_200);
-    await api.record("bare", 50);
+    await api.record("bare", 50, { labels: { key: null } });
     await api.passTo("2030-02-05T00:00:00Z");
     const row = await receive();
     expect(row.parts.slice(1_000)).toEqual([{ label: null, used: 250, otherLabels: 200 }]);

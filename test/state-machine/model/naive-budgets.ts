@@ -52,6 +52,9 @@ export const CAP_CASES = [
   "total budgets reported beside a tighter one",
   "resizes allowed by a quota",
   "resizes refused by a quota",
+  "events refused for a missing label",
+  "events that preceded the listing of a name",
+  "repeats with another label refused",
 ] as const;
 
 export type BudgetCase = (typeof BUDGET_CASES | typeof RARE_BUDGET_CASES | typeof CAP_CASES)[number];
@@ -151,11 +154,17 @@ export class NaiveBudgets {
   readonly subjects: Map<string, Map<string, Budget>> = new Map();
   /** True once any subject has had a budget. */
   hadBudgets = false;
+  /** When each name of the policy's list was listed, from payload format 13. */
+  listedAt: Map<string, number> = new Map();
   readonly #world: Surroundings;
   readonly #everNotified = new Set<string>();
 
   constructor(world: Surroundings) {
     this.#world = world;
+  }
+
+  list(names: readonly string[] | undefined, time: number): void {
+    this.listedAt = new Map(names?.map((name) => [name, this.listedAt.get(name) ?? time]));
   }
 
   find(subject: string, name: string): BudgetSettings | undefined {

@@ -298,6 +298,8 @@ export class NaiveLimiter {
   hasFewerGuesses = false;
   /** Whether the rules of payload format 13 apply. */
   hasTightCaps = false;
+  /** The cluster time before the running entry. */
+  previousTime = 0;
   readonly #assignments = new NaiveAssignments({
     plans: this.plans,
     policies: this.policies,
@@ -382,7 +384,8 @@ export class NaiveLimiter {
     }
   }
 
-  #backdate({ periods, history, changes }: Policy, time: number): void {
+  #backdate({ periods, history, changes, budgets }: Policy, time: number): void {
+    for (const [name, since] of budgets.listedAt) budgets.listedAt.set(name, Math.min(since, time));
     for (const change of [...periods.retentions, ...(this.isLegacy ? [] : changes)])
       change.since = Math.min(change.since, time);
     if (this.isLegacy) return;
@@ -766,10 +769,20 @@ export class NaiveLimiter {
     return this.#openBudgets(account.name, labels, period);
   }
 
-  #lacksName({ limit, id }: Charge, { isUsage }: CheckLimits): boolean {
-    if (!("policy" in limit) || isUsage || limit.cost <= 0n || (id?.state ?? "free") !== "free") return false;
-    const isRefused = lacksName(this.policies.get(limit.policy)?.settings.labels, limit.labels);
-    this.#note("checks refused for a missing label", isRefused);
+  #lacksName({ limit, id }: Pick<Charge, "limit" | "id">, { isUsage, hold }: CheckLimits): boolean {
+    const policy = "policy" in limit ? this.policies.get(limit.policy) : undefined;
+    if (policy === undefined || id?.state === "recorded") return false;
+    const { labels: listed = [] } = policy.settings;
+    if (!isUsage && limit.cost > 0n && id?.state !== "held") {
+      this.#note("checks refused for a missing label", lacksName(listed, limit.labels));
+      return lacksName(listed, limit.labels);
+    }
+    if (!this.hasTightCaps || (limit.cost === 0n && !(hold && id))) return false;
+    const at = limit.at ?? (id?.state === "held" ? id.at : NEVER);
+    const needed = listed.filter((name) => (policy.budgets.listedAt.get(name) ?? this.#now) < at);
+    const isRefused = lacksName(needed, limit.labels);
+    this.#note("events refused for a missing label", isRefused);
+    this.#note("events that preceded the listing of a name", !isRefused && lacksName(listed, limit.labels));
     return isRefused;
   }
 
@@ -826,6 +839,7 @@ export class NaiveLimiter {
     policy.closedUpTo = Math.max(policy.closedUpTo, this.#now - lateMs);
     this.#note("policies changed", before !== undefined);
     policy.settings = settings;
+    if (this.hasTightCaps) policy.budgets.list(settings.labels, this.#now);
     this.policies.set(name, policy);
     policy.periods.retentions.push({
       since: this.#now,
@@ -1012,6 +1026,10 @@ export class NaiveLimiter {
 
   /** A policy learns of a direct write only after all events of the request. */
   #checkAndSettle(check: CheckLimits): Outcome {
+    for (const limit of this.hasTightCaps ? check.limits : []) {
+      const policy = "policy" in limit && limit.proposal ? this.policies.get(limit.policy) : undefined;
+      policy?.budgets.list(policy.settings.labels, this.previousTime);
+    }
     const outcome = this.#check(check, false);
     for (const key of this.#unsettled.created.splice(0)) this.storeNewPeriod(key, this.#now);
     for (const usage of this.#unsettled.direct.splice(0)) this.payDirectUsage(usage, this.#now);
@@ -1030,6 +1048,7 @@ export class NaiveLimiter {
       const isMisplaced = limit.reserved !== undefined && (hasIds || !isPreceded);
       this.#note("misplaced excesses refused", isMisplaced);
       if (isMisplaced || (!hasIds && limit.reserved === undefined)) return refusal("INVALID_BODY", position);
+      if (this.#lacksName({ ...opened, limit }, check)) return refusal("POLICY_CONFLICT", position);
     }
     const [ended, knowing]: [unknown[], unknown[]] = [[], []];
     const forgotten: Limit[] = [];
@@ -1147,6 +1166,21 @@ export class NaiveLimiter {
       );
       this.#note("reservations with another amount refused", isDuplicate && resized >= 0);
       if (isDuplicate && resized >= 0) return refusal("EVENT_CONFLICT", resized);
+    }
+    const [
+      {
+        id: first,
+        limit: { labels: given },
+      },
+    ] = charges as [Charge];
+    if (
+      isDuplicate &&
+      isUsage &&
+      this.hasTightCaps &&
+      replacesLabel(first?.line?.labels, mergeLabels(given))
+    ) {
+      this.#note("repeats with another label refused");
+      return refusal("EVENT_CONFLICT", 0);
     }
     if (isDuplicate) {
       const verdicts = charges.map((charge) => this.#withBudget(charge, this.#repeat(charge, hold)));

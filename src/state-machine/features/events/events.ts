@@ -28,6 +28,13 @@ export function heldUnder(label: string): CommandRefusal {
   };
 }
 
+export function recordedUnder(label: string): CommandRefusal {
+  return {
+    code: "EVENT_CONFLICT",
+    detail: `The event was recorded with the label ${label}, and stays billed. Give another event its own ID.`,
+  };
+}
+
 export const NOT_ALLOCATED: CommandRefusal = {
   code: "EVENT_CONFLICT",
   detail: "This ID is held, or was counted without allocating numbers.",

@@ -1,7 +1,7 @@
 /** The labels and budgets of one limit of a check. A budget refuses calls and sends notices, and never changes the ledger. */
 
 import { TOTAL_BUDGET } from "../../../base/index.ts";
-import { hasName, type Labels, mergeLabels } from "../../labels.ts";
+import { type Labels, mergeLabels } from "../../labels.ts";
 import type { Draft } from "../../storage/encoding/wire.ts";
 import type { PolicySubject } from "../../storage/rules/types.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
@@ -9,6 +9,7 @@ import type { EventResult, Verdict } from "../../types.ts";
 import type { Change, LimitView } from "../books/view.ts";
 import { describeLeast, leftInBudget, type MetBudget, meetBudgets } from "../budgets/met-budgets.ts";
 import { type BudgetedPeriod, findBudgetNotices } from "../budgets/notices.ts";
+import { refuseCheckWithoutLabel } from "./listed-labels.ts";
 import type { Call, CounterMeter, OpenEvent } from "./meters.ts";
 import type { Limit } from "./types.ts";
 import { isRefusal } from "./verdict.ts";
@@ -51,13 +52,13 @@ export class CallBudgets {
   }
 
   /** Finds the budgets that a call exceeds, or returns the name that it lacks. The meter must not have counted the call already. */
-  check({ check, step }: Call): BudgetDecision | CommandRefusal {
-    const { limit, event } = this.#target;
+  check(call: Call): BudgetDecision | CommandRefusal {
+    const { check } = call;
+    const { owner, limit, event } = this.#target;
+    const unlabelled = refuseCheckWithoutLabel(this.#view, owner.policy, call);
+    if (unlabelled !== undefined) return unlabelled;
     const settles = event?.state === "held";
     const isExempt = check.isUsage === true || check.resets === true || limit.cost < 0n;
-    const missing =
-      isExempt || settles || step !== "new" || limit.cost === 0n ? undefined : this.#findMissing();
-    if (missing !== undefined) return lacksLabel(missing);
     const labels = mergeLabels(settles ? event.event?.labels : undefined, this.#given);
     const met = this.#meet(labels);
     const exceeded = isExempt ? undefined : this.#findExceeded(met, settles);
@@ -105,12 +106,6 @@ export class CallBudgets {
     verdict.isEnforced = true;
   }
 
-  #findMissing(): string | undefined {
-    const { owner, limit } = this.#target;
-    if (!("policy" in limit)) return undefined;
-    return owner.policy.settings.labels?.find((name) => !this.#given?.some((label) => hasName(label, name)));
-  }
-
   #findExceeded(budgets: readonly MetBudget[], settles: boolean): MetBudget[] | undefined {
     const { limit } = this.#target;
     let exceeded: MetBudget[] | undefined;
@@ -154,11 +149,4 @@ export class CallBudgets {
     const notices = period && findBudgetNotices(this.#view.time, { owner, period }, met, refused);
     if (notices !== undefined) changed.push(notices);
   }
-}
-
-function lacksLabel(name: string): CommandRefusal {
-  return {
-    code: "POLICY_CONFLICT",
-    detail: `The policy lists the label ${name}, and the check lacks it. Send its value in labels, or null for none.`,
-  };
 }

@@ -22,6 +22,7 @@ import { CallBudgets, usesLabels } from "./call-budgets.ts";
 import { chooseCandidate, periodKeys } from "./legacy/period-target.ts";
 import { WeightedWindow } from "./legacy/weighted-window.ts";
 import { findEvent } from "./limit-events.ts";
+import { lacksListedName, refuseEventWithoutLabel } from "./listed-labels.ts";
 import { findQuotaMeter } from "./measures.ts";
 import type { OpenEvent } from "./meters.ts";
 import { Bucket, CounterMeter, type CounterTarget, type Meter } from "./meters.ts";
@@ -115,9 +116,19 @@ export function findUsageRules(
     for (const proposal of [limit.proposal, limit.running])
       if (owner && proposal && !new SubjectPeriods(view, owner).adopt(proposal))
         return { refusal: POLICY_CHANGED, position };
+    const incomplete = refuseIncomplete(view, limit, found);
+    if (incomplete !== undefined) return { refusal: incomplete, position };
     usageRules.push(found);
   }
   return usageRules;
+}
+
+/** An event that lacks a field fails its whole request. As a conflict in a list it would get the HTTP status 200, and be overlooked. */
+function refuseIncomplete(view: LimitView, limit: Limit, found: FoundRule): CommandRefusal | undefined {
+  const policy = found.owner?.policy;
+  if (policy === undefined || limit.cost === 0n || !lacksListedName(policy, limit)) return undefined;
+  const charge = openMeter(view, limit, found);
+  return refuseEventWithoutLabel(view, policy, limit, "code" in charge ? undefined : charge.event);
 }
 
 /** @param earlier - the limit's rule from {@link findUsageRules}. Its periods are not reused, because earlier events can change them. */

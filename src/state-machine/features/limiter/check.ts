@@ -1,6 +1,6 @@
 /** Decides a check of limits. A log entry and a read run the same code, so that a dry run gives the same response. */
 
-import { findReplaced } from "../../labels.ts";
+import { findReplaced, mergeLabels } from "../../labels.ts";
 import type { Draft } from "../../storage/encoding/wire.ts";
 import type { RuleRows } from "../../storage/rules/rule-rows.ts";
 import { EXPIRY_PASSED } from "../../storage/transaction/results.ts";
@@ -9,7 +9,7 @@ import type { EventResult, Verdict } from "../../types.ts";
 import { clampToInt64 } from "../../validate.ts";
 import type { Change, LimitView } from "../books/view.ts";
 import { CLOCK_SKEW } from "../counters/period-choice.ts";
-import { heldUnder, repeatedEvent, usedId } from "../events/events.ts";
+import { heldUnder, recordedUnder, repeatedEvent, usedId } from "../events/events.ts";
 import type { BudgetDecision } from "./call-budgets.ts";
 import { type Charge, type FoundRule, hasPeriods, openCharge } from "./charges.ts";
 import { classifyCall } from "./limit-events.ts";
@@ -59,7 +59,7 @@ export function decide(view: LimitView, rules: RuleRows, check: Check, found?: F
   const step = chooseStep(view, charges, check);
   if (typeof step === "object") return step;
   // A repeat gets its original result, even if a new event would be too late now.
-  if (step === "duplicate") return repeat(charges, check);
+  if (step === "duplicate") return refuseOtherLabel(view, charges, check) ?? repeat(charges, check);
   const late = refuseLate(view, charges, check);
   if (late !== undefined) return late;
   if (check.resets === true) for (const charge of charges) reset(charge);
@@ -121,6 +121,17 @@ function repeatHold({ behavior }: LimitView, charges: readonly Charge[]): Return
     if (label !== undefined) return { refusal: heldUnder(label), position };
   }
   return "duplicate";
+}
+
+/**
+ * Two usage events with one ID, such as a call's input and output, would bill only the first. Null is no other value, because a
+ * backfill may not know the labels. Usage is decided one event at a time.
+ */
+function refuseOtherLabel(view: LimitView, charges: readonly Charge[], check: Check): Refused | undefined {
+  if (check.isUsage !== true || !view.behavior.refusesOtherLabel) return undefined;
+  const { event, limit } = charges[0] as Charge;
+  const label = findReplaced(event?.event?.labels, mergeLabels(undefined, limit.labels));
+  return label === undefined ? undefined : { refusal: recordedUnder(label), position: 0 };
 }
 
 /** A repeat counts nothing, and stores only the referrals that its periods lack. */

@@ -5,7 +5,7 @@ import { PERIODS } from "../../storage/period-rows/period-rows.ts";
 import { DELETION_SERIES, POLICY_SERIES } from "../../storage/period-rows/row-ids.ts";
 import { keepEventsProblem, withClosing } from "../../storage/rules/closing.ts";
 import { isSubjectOutdated } from "../../storage/rules/ip-subjects.ts";
-import { lineageSet, withPast } from "../../storage/rules/past.ts";
+import { lineageSet, withListings, withPast } from "../../storage/rules/past.ts";
 import { findOverrideAt } from "../../storage/rules/plan-calendars.ts";
 import { PLANS } from "../../storage/rules/plan-rows.ts";
 import { mayHaveOverrideRows, RULES, type RuleRows } from "../../storage/rules/rule-rows.ts";
@@ -143,6 +143,7 @@ function decidePolicy(rules: RuleRows, stamp: Stamp, operation: PutPolicy): Deci
       hasSubjectCalendars,
       closings,
     };
+    if (transaction.behavior.needsListedLabels) policy = withListings(policy, totals.time);
     if (earlier !== undefined)
       policy = recordMax(transaction, policy, POLICY_SERIES, {
         ...stamp,

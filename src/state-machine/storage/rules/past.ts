@@ -21,6 +21,14 @@ export function withMaxChange(policy: Policy, time: number, since: number): Poli
   return withPast(policy, time, { maxChangedAt: Math.max(readPast(policy).maxChangedAt, since) });
 }
 
+/** Dates the label names that are new in the policy's list, and forgets those that have left it. */
+export function withListings({ listings, ...policy }: Policy, time: number): Policy {
+  const dated = policy.settings.labels?.map(
+    (name) => listings?.find((one) => one.name === name) ?? { name, since: time },
+  );
+  return dated === undefined ? policy : { ...policy, listings: dated };
+}
+
 export function longestPeriodMs({ settings: { unit = "minute" } }: Policy): number {
   return LONGEST_PERIOD_MS[unit];
 }
@@ -47,6 +55,12 @@ export function backdateClosings(policy: Policy, time: number): Policy {
   };
 }
 
+/** A name that is dated in the future would be optional for each event with a timestamp until then. */
+function backdateListings(policy: Policy, time: number): Policy {
+  const listings = policy.listings?.map(({ name, since }) => ({ name, since: Math.min(since, time) }));
+  return listings === undefined ? policy : { ...policy, listings };
+}
+
 /**
  * A clock that was ahead may have removed the running periods as expired, so that their events would be too late. This moves the
  * policy's timestamps back to the time of the reset, and usage counts again from then on.
@@ -54,7 +68,7 @@ export function backdateClosings(policy: Policy, time: number): Policy {
 export function afterClockReset(policy: Policy, reset: Milestone): Policy {
   const { time } = reset;
   const { removedUntil, legacyUntil, lastExpired, resets } = readPast(policy, time);
-  return withPast(backdateClosings(policy, time), time, {
+  return withPast(backdateListings(backdateClosings(policy, time), time), time, {
     removedUntil: Math.min(removedUntil, time),
     legacyUntil: Math.min(legacyUntil, time),
     lastExpired: Math.min(lastExpired, time + 2 * longestPeriodMs(policy)),

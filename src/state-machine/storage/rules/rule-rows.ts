@@ -2,7 +2,7 @@
  * Policies and overrides, as MessagePack. The policies form one set, and are all in memory from their first use. The
  * overrides of each lineage form another.
  *
- *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?, plans?, hasGrants?, replanned?, erased?, hasBudgets?]   see rules/codec.ts for the settings
+ *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?, plans?, hasGrants?, replanned?, erased?, hasBudgets?, [listing ...]?]   see rules/codec.ts for the settings
  *     override  [[calendar ...], settings?, newPeriod?, policy?, assignedZone?, assignedAnchor?]   the ID of the policy, unless it is the lineage
  */
 
@@ -23,6 +23,7 @@ import { POLICIES_MAX } from "./rules.ts";
 import type {
   CalendarChange,
   Closing,
+  Listing,
   Milestone,
   Override,
   OverrideSettings,
@@ -157,6 +158,7 @@ const CLOSINGS = list(
   }),
 );
 const STAMP = tuple<Stamp>({ since: COUNT, serial: COUNT });
+const LISTINGS = list(tuple<Listing>({ name: TEXT, since: COUNT }));
 const MILESTONES = list(tuple<Milestone>({ serial: COUNT, time: COUNT }));
 const PAST = tuple<PolicyPast>({
   resets: MILESTONES,
@@ -180,6 +182,7 @@ function encodePolicy(policy: Policy): wire.Wire {
     policy.replanned && STAMP.encode(policy.replanned),
     policy.erased,
     policy.hasBudgets,
+    policy.listings && LISTINGS.encode(policy.listings),
   ]);
   return [id, encodePolicySettings(settings), calendars, overrides, hasSubjectCalendars, closings, ...rest];
 }
@@ -198,6 +201,7 @@ function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
     replanned,
     erased,
     hasBudgets,
+    listings,
   ] = wire.unpackArray(bytes);
   return {
     name,
@@ -213,6 +217,7 @@ function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
     ...(wire.isSet(replanned) && { replanned: STAMP.decode(replanned) }),
     ...(wire.isSet(erased) && { erased: wire.decodeCount(erased) }),
     ...(hasBudgets === true && { hasBudgets }),
+    ...(wire.isSet(listings) && { listings: LISTINGS.decode(listings) }),
   };
 }
 

@@ -54,7 +54,7 @@ export interface PolicySettings extends Rule, Calendar {
   readonly measure?: Measure | undefined;
   /** How long after its end a period keeps its events; as long as its counter by default. */
   readonly keepEventsMs?: number | undefined;
-  /** The names of the labels that a check must give; never empty. */
+  /** The names of the labels that a call must give; never empty. */
   readonly labels?: readonly string[] | undefined;
 }
 
@@ -96,6 +96,14 @@ export interface Policy {
    * keep its `calendarSerial`, and a front end would keep proposing periods by the erased calendar.
    */
   readonly erased?: number;
+  /** One for each name in `settings.labels`. A list from before cluster version 14 has none until `dateOlderList`. */
+  readonly listings?: readonly Listing[] | undefined;
+}
+
+/** A label's name, and the cluster time since which its policy lists it. */
+export interface Listing {
+  readonly name: string;
+  readonly since: number;
 }
 
 /** The fields to change, by their names in the API and with their stored values. Null removes a field. */

@@ -112,30 +112,6 @@ describe("a check with labels", () => {
 });
 
 describe("a name that the policy lists", () => {
-  it("is needed by a new check with a positive cost, and null is enough", () => {
-    const node = new BudgetNode();
-    const outcome = node.run(call(1n, { key: "k1", project_id: "web" }));
-    expect(outcome).toMatchObject({ code: "POLICY_CONFLICT", detail: expect.stringContaining("project") });
-    expect(node.spend(1n, { key: "k1", project: null, model: "large" }).used).toBe(1n);
-    expect(node.sum("model=large")).toEqual([1n, 0n]);
-    expect(node.sum("project=")).toEqual([0n, 0n]);
-  });
-
-  it("is not needed by a repeat, a settlement, a refund, a reset, a renewal, a cost of 0 or usage", () => {
-    const node = new BudgetNode();
-    node.reserve("a", 5n);
-    const operations = [
-      { ...call(5n, {}, { event: "a" }), hold: HOLD },
-      { ...call(0n, {}, { event: "a" }), hold: HOLD, change: "renew" as const },
-      call(6n, {}, { event: "a" }),
-      call(-1n, {}),
-      call(0n, {}),
-      resetSubject("p", "acme"),
-    ];
-    expect(operations.map((operation) => node.run(operation).kind)).toEqual(operations.map(() => "done"));
-    expect(node.use("b", 3n).event).toMatchObject({ by: 3n });
-  });
-
   it("leaves its budgets in force when it is removed from the list", () => {
     const node = new BudgetNode({ "key=k1": 5n });
     node.apply(putPolicy("p", { ...SETTINGS, labels: undefined }));
@@ -185,9 +161,9 @@ describe("a hold", () => {
     const node = new BudgetNode();
     for (const event of ["a", "b"]) {
       node.reserve(event, 5n, { ...WEB, model: "m", user: "ada" });
-      node.use(event, 3n, { region: "eu", status: "ok" });
+      node.use(event, 3n, { ...WEB, region: "eu", status: "ok" });
     }
-    node.use("c", 1n, { key: "k1", user: "ada" });
+    node.use("c", 1n, { key: "k1", project: null, user: "ada" });
     const six = "key=k1 model=m project=web region=eu status=ok user=ada";
     expect(node.statement()).toEqual([six, six, "key=k1 user=ada"]);
     expect(node.use("c", 1n).event?.isDuplicate).toBe(true);
@@ -295,9 +271,9 @@ describe("a budget", () => {
   it("gets room from a refund only if the refund has its label, and only as much as was refunded", () => {
     const node = new BudgetNode({ "key=k1": 10n });
     node.spend(10n);
-    node.spend(-4n, { project: "web" });
+    node.spend(-4n, { key: null, project: "web" });
     expect(node.spend(1n)).toMatchObject(REFUSED);
-    node.spend(-99n, { key: "k1" });
+    node.spend(-99n, { key: "k1", project: null });
     expect(["total", "project=web", "key=k1"].map((name) => node.sum(name)[0])).toEqual([0n, 6n, 4n]);
   });
 

@@ -13,10 +13,10 @@ describe("the parts of an invoice by one name", () => {
   it("add up to its usage, with checks, increments and refunds, and without holds", () => {
     const node = new BudgetNode();
     node.spend(10n);
-    node.use("a", 5n, { project: "app", key_2: "x" });
+    node.use("a", 5n, { key: null, project: "app", key_2: "x" });
     node.reserve("b", 99n, { key: "held", project: "web" });
     node.apply(add(JANUARY, 1n));
-    node.use("refund", -3n, { project: "web" });
+    node.use("refund", -3n, { key: null, project: "web" });
     expect(node.amounts().used).toBe(13n);
     expect(parts(node, "project")).toEqual({ app: 5n, web: 7n, null: 1n });
     expect(parts(node, "key")).toEqual({ k1: 10n, null: 3n });

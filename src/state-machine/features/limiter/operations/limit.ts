@@ -45,6 +45,7 @@ import { EntryState } from "../../books/entry-state.ts";
 import { catchUpSubject } from "../../plans/assignments.ts";
 import { counterKeys, type FoundRule, findUsageRules, openCharge } from "../charges.ts";
 import { decide } from "../check.ts";
+import { dateOlderList } from "../listed-labels.ts";
 import { recordResets } from "../resets.ts";
 import { type CandidatePeriod, type Check, type Limit, limitKey, type ResolvedPeriods } from "../types.ts";
 import {
@@ -283,8 +284,11 @@ function decodeCandidate(value: unknown): CandidatePeriod {
 }
 
 function applyLimits(transaction: Transaction, check: CheckLimits): Outcome {
-  for (const limit of check.limits)
-    if (limit.proposal !== undefined && "policy" in limit) catchUpSubject(transaction, limit);
+  for (const limit of check.limits) {
+    if (limit.proposal === undefined || !("policy" in limit)) continue;
+    catchUpSubject(transaction, limit);
+    dateOlderList(transaction, limit.policy);
+  }
   if (check.resets === true)
     return recordResets(transaction, check.limits, () => applyCheck(transaction, check));
   if (check.isUsage !== true) return applyCheck(transaction, check);
