@@ -58,8 +58,10 @@ export class MeteredNode {
         : this.#newEvent(subjects),
     );
     const client = this.#client;
-    if (name === "lists") await client.usage.record(events);
-    else if (name === "usage") await Promise.all(events.map((event) => client.usage.record(event)));
+    const at = new Date();
+    if (name === "lists") await client.usage.record(events.map((event) => ({ ...event, at })));
+    else if (name === "usage")
+      await Promise.all(events.map((event) => client.usage.record({ ...event, at })));
     else
       await Promise.all(
         events.map(({ by, event, ...limit }) => client.limit({ ...limit, cost: by }, { event })),

@@ -26,9 +26,10 @@ async function open(context: TestContext, address: string) {
   });
   await client.policies.put("mau", { max: 2, per: "month", measure: "distinct" });
   await client.policies.put("seats", { max: 10, per: "month", measure: "peak" });
+  const acme = { subject: "acme", at: new Date() };
   await client.usage.record([
-    ...["ada", "bob", "ada", "eve"].map((event) => ({ policy: "mau", subject: "acme", event })),
-    ...[4, 3, 8].map((by, at) => ({ policy: "seats", subject: "acme", event: `r${at}`, by })),
+    ...["ada", "bob", "ada", "eve"].map((event) => ({ ...acme, policy: "mau", event })),
+    ...[4, 3, 8].map((by, at) => ({ ...acme, policy: "seats", event: `r${at}`, by })),
   ]);
   await client.limit({ policy: "seats", subject: "acme", cost: 12, event: "r3" });
   const { page } = await stage.open(node.url + address);

@@ -179,7 +179,7 @@ export async function useMeasures(url: string, { subject, tag }: Customer): Prom
     succeed(url, "POST /v1/limit", { policy: "users", subject, event: `${tag}-user-${user}` });
   for (const user of [1, 2]) expect(await logIn(user)).toMatchObject({ allowed: true, used: user });
   expect(await logIn(3)).toMatchObject({ allowed: false });
-  const reading = { policy: "seats", subject, event: `${tag}-reading-1`, by: 8 };
+  const reading = { policy: "seats", subject, event: `${tag}-reading-1`, by: 8, at: new Date() };
   expect(await succeed(url, "POST /v1/usage", reading)).toMatchObject({ status: "counted", used: 8 });
 }
 

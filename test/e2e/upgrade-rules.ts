@@ -257,6 +257,35 @@ export const RULES: readonly Rule[] = [
     ],
     summarizeCheck,
   ),
+  rule("a renewal of a lost hold", { mixed: "ok", after: "HOLD_NOT_FOUND" }, (s) => [
+    [`POST /v1/counters/${s}/increment`, { event: "e", hold: "1h", renew: true }],
+  ]),
+  rule("a resize with the other sign", { mixed: "ok", after: "EVENT_CONFLICT" }, (s) => [
+    hold(s, -2),
+    [`POST /v1/counters/${s}/resize`, { event: "e", by: 3 }],
+  ]),
+  rule("a resize below 0", { mixed: "ok", after: "LIMIT_REACHED" }, (s) => [
+    increment(s, 10),
+    hold(s, -2),
+    [`POST /v1/counters/${s}/resize`, { event: "e", by: -15 }],
+  ]),
+  rule("a resize beyond a quota", { mixed: "ok", after: "LIMIT_REACHED" }, (s) => [
+    putOwnPolicy(s, {}),
+    checkOwnPolicy(s, { event: "e", hold: "1h" }),
+    [`POST /v1/counters/${s}:${s}/resize`, { event: "e", by: 3, per: "year" }],
+  ]),
+  rule("usage without a listed name", { mixed: "ok", after: "POLICY_CONFLICT" }, (s) => [
+    putOwnPolicy(s, { labels: ["project"] }),
+    usage(s, { policy: s }),
+  ]),
+  rule("usage from before a name was listed", "ok", (s) => [
+    putOwnPolicy(s, { labels: ["project"] }),
+    usage(s, { policy: s, at: inDays(-1) }),
+  ]),
+  rule("a reading without a time", { mixed: "ok", after: "INVALID_BODY" }, (s) => [
+    putOwnPolicy(s, { measure: "peak" }),
+    usage(s, { policy: s }),
+  ]),
   rule("a deleted budget", "ok", (s) => [[`DELETE /v1/policies/quota/subjects/${s}/budgets/total`]]),
   rule("a webhook by a label's name", "ok", () => [
     ["PATCH /v1/webhooks/default", { groupBy: "labels.project" }],

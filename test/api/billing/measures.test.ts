@@ -10,8 +10,19 @@ const JANUARY = "tokens:acme:2030-01";
 const IN_JANUARY = { at: "2030-01-09T00:00:00Z" };
 const MEASURES = ["distinct", "peak"];
 
+/** Dates each usage event now, unless the test gives `at`. */
+class DatingBench extends UsageBench {
+  override record(event: string, by: number, others: object = {}): Promise<Fields> {
+    return super.record(event, by, { at: new Date(this.service.time), ...others });
+  }
+
+  override tryRecord(event: string, by: number, others: object = {}): Promise<Fields> {
+    return super.tryRecord(event, by, { at: new Date(this.service.time), ...others });
+  }
+}
+
 async function start({ onTestFinished }: TestContext, measure: string | undefined, settings: object = {}) {
-  const api = new UsageBench();
+  const api = new DatingBench();
   onTestFinished(() => api.service.telemetry.close());
   await api.put("tokens", { max: 2, ...MONTHLY, measure, ...settings });
   let readings = 0;
@@ -98,6 +109,57 @@ describe("the field measure", () => {
       (await api.changes("?kind=policy"))[0]?.["after"] as Fields,
     ];
     expect(responses.map((response) => response["measure"])).toEqual(Array(9).fill(measure));
+  });
+});
+
+describe.for(MEASURES)("usage without at, for the measure %s", (measure) => {
+  const undated = { ...ACME, event: "ada" };
+
+  it("is refused with its whole list, even as a repeat", async (context) => {
+    const { api } = await start(context, measure);
+    await api.record("ada", 1);
+    for (const body of [undated, { events: [{ ...ACME, ...IN_JANUARY, event: "bob", by: 1 }, undated] }])
+      expect(await api.refusal("POST", "/v1/usage", body)).toBe("INVALID_BODY");
+    expect(await api.get(`/v1/counters/${JANUARY}/events`)).toMatchObject({ events: [{ event: "ada" }] });
+  });
+
+  it("counts now in cluster version 13", async (context) => {
+    const { api } = await start(context, measure);
+    api.service.logVersion = 13;
+    expect(await api.ok("POST", "/v1/usage", undated)).toMatchObject({ status: "counted" });
+  });
+});
+
+describe("a known ID under an override of 0", () => {
+  async function block(context: TestContext, override: object = {}) {
+    const started = await start(context, "distinct");
+    await started.visit("ada");
+    await started.api.ok("PUT", SUBJECT, { max: 0, ...override });
+    return started;
+  }
+
+  it("is refused until the override is removed, and is not counted again then", async (context) => {
+    const { api, visit } = await block(context);
+    for (const options of [{}, {}, { dryRun: true }])
+      expect(await visit("ada", options)).toMatchObject({ allowed: false, retryAfterMs: null, used: 1 });
+    await api.ok("DELETE", SUBJECT);
+    expect(await visit("ada")).toMatchObject({ allowed: true, duplicate: true, used: 1 });
+  });
+
+  it("is a duplicate as usage", async (context) => {
+    const { api } = await block(context);
+    expect(await api.record("ada", 1)).toMatchObject({ status: "duplicate" });
+  });
+
+  it("is allowed if the override is not enforced", async (context) => {
+    const { visit } = await block(context, { enforce: false });
+    expect(await visit("ada")).toMatchObject({ allowed: true });
+  });
+
+  it("is allowed in cluster version 13", async (context) => {
+    const { api, visit } = await block(context);
+    api.service.logVersion = 13;
+    expect(await visit("ada")).toMatchObject({ allowed: true });
   });
 });
 

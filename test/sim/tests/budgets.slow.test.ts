@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { NODE_SETTINGS, RAFT_SETTINGS } from "../../../src/node/index.ts";
-import { BUDGET_CASES } from "../../state-machine/model/naive-budgets.ts";
+import { BUDGET_CASES, CAP_CASES } from "../../state-machine/model/naive-budgets.ts";
 import { sized } from "../../support/cases.ts";
 import { BUDGET_EVENTS } from "../checkers/budgets-hold.ts";
 import { World } from "../engine/world.ts";
@@ -20,7 +20,7 @@ const PROFILE = {
 it("no check exceeds a budget, and labels match the reference model through crashes and an upgrade", {
   timeout: 300_000,
 }, () => {
-  const missing = new Set<string>([...BUDGET_CASES, ...BUDGET_EVENTS, "snapshots installed"]);
+  const missing = new Set<string>([...BUDGET_CASES, ...CAP_CASES, ...BUDGET_EVENTS, "snapshots installed"]);
   for (const seed of range(251, 262)) {
     // A seed takes about 15 s, and two usually reach every case.
     if (missing.size === 0 && sized(true, false)) break;

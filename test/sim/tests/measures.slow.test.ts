@@ -23,7 +23,11 @@ it("distinct IDs and peaks match the reference model through an upgrade", {
     if (hasSpannedUpgrade(world)) for (const name of world.modelCases) seen.add(name);
   }
   expect(
-    [...MEASURE_CASES, "known IDs answered by a read"].filter((name) => !seen.has(name)),
+    [
+      ...MEASURE_CASES,
+      "usage of a measure refused without a timestamp",
+      "known IDs answered by a read",
+    ].filter((name) => !seen.has(name)),
     "never happened",
   ).toEqual([]);
 });

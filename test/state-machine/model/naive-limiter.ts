@@ -565,7 +565,8 @@ export class NaiveLimiter {
     const counted = this.#count({ key, period }, { ...rule, max }, true);
     const { value = 0n, held = 0n } = counted;
     const account = policy.credits.attach(counted.showing?.({ value, held: held + unpaid }) ?? counted, {
-      ...{ subject, period, now, at: eventAt ?? now, reservedAt: eventAt, notifyAt: [] },
+      ...{ subject, period, now, at: eventAt ?? now, reservedAt: eventAt },
+      ...{ notifyAt: [], notifyBelow: undefined },
       reserved: eventAt === undefined ? undefined : hold?.by,
       isBlocked: policy.overrides.get(subject)?.max === 0n,
       maxOverage: rule.maxOverage ?? 0n,
@@ -1048,6 +1049,9 @@ export class NaiveLimiter {
       const isMisplaced = limit.reserved !== undefined && (hasIds || !isPreceded);
       this.#note("misplaced excesses refused", isMisplaced);
       if (isMisplaced || (!hasIds && limit.reserved === undefined)) return refusal("INVALID_BODY", position);
+      const isUndated = this.hasTightCaps && opened.measure !== undefined && limit.at === undefined;
+      this.#note("usage of a measure refused without a timestamp", isUndated);
+      if (isUndated) return refusal("INVALID_BODY", position);
       if (this.#lacksName({ ...opened, limit }, check)) return refusal("POLICY_CONFLICT", position);
     }
     const [ended, knowing]: [unknown[], unknown[]] = [[], []];
@@ -1335,6 +1339,13 @@ export class NaiveLimiter {
     if (id === undefined || id.state === "free") return this.#verdict(charge, account, 0);
     this.#reachedInEvents(`checks that were duplicates${closesAt <= this.#now ? " in a closed period" : ""}`);
     const isUser = charge.measure === "distinct";
+    const { limit, isEnforced } = charge;
+    const override =
+      "policy" in limit ? this.policies.get(limit.policy)?.overrides.get(limit.subject) : undefined;
+    if (this.hasTightCaps && isUser && isEnforced && limit.cost > 0n && override?.max === 0n) {
+      this.#note("known IDs refused by an override of 0");
+      return { ...this.#verdict(charge, account, undefined), event: duplicate(id, id.at) };
+    }
     this.#note("known IDs allowed", isUser);
     this.#note("known IDs allowed above the limit", isUser && account.usedAt(this.#now) > account.capacity);
     const original =

@@ -27,7 +27,17 @@ export const RARE_MEASURE_CASES = [
   "adoptions by a measure refused",
 ] as const;
 
-export type MeasureCase = (typeof MEASURE_CASES | typeof RARE_MEASURE_CASES)[number];
+/** These rules need payload format 13. */
+export const STRICT_MEASURE_CASES = [
+  "usage of a measure refused without a timestamp",
+  "known IDs refused by an override of 0",
+] as const;
+
+export type MeasureCase = (
+  | typeof MEASURE_CASES
+  | typeof RARE_MEASURE_CASES
+  | typeof STRICT_MEASURE_CASES
+)[number];
 
 export function refuseForMeasure(
   measure: Measure,

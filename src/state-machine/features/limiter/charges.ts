@@ -23,7 +23,7 @@ import { chooseCandidate, periodKeys } from "./legacy/period-target.ts";
 import { WeightedWindow } from "./legacy/weighted-window.ts";
 import { findEvent } from "./limit-events.ts";
 import { lacksListedName, refuseEventWithoutLabel } from "./listed-labels.ts";
-import { findQuotaMeter } from "./measures.ts";
+import { findQuotaMeter, refuseUndatedUsage } from "./measures.ts";
 import type { OpenEvent } from "./meters.ts";
 import { Bucket, CounterMeter, type CounterTarget, type Meter } from "./meters.ts";
 import { PeriodCharge, type PeriodWrites } from "./period-charge.ts";
@@ -126,7 +126,10 @@ export function findUsageRules(
 /** An event that lacks a field fails its whole request. As a conflict in a list it would get the HTTP status 200, and be overlooked. */
 function refuseIncomplete(view: LimitView, limit: Limit, found: FoundRule): CommandRefusal | undefined {
   const policy = found.owner?.policy;
-  if (policy === undefined || limit.cost === 0n || !lacksListedName(policy, limit)) return undefined;
+  if (policy === undefined) return undefined;
+  const undated = refuseUndatedUsage(view.behavior, policy.settings.measure, limit);
+  if (undated !== undefined) return undated;
+  if (limit.cost === 0n || !lacksListedName(policy, limit)) return undefined;
   const charge = openMeter(view, limit, found);
   return refuseEventWithoutLabel(view, policy, limit, "code" in charge ? undefined : charge.event);
 }

@@ -13,6 +13,7 @@ import { heldUnder, recordedUnder, repeatedEvent, usedId } from "../events/event
 import type { BudgetDecision } from "./call-budgets.ts";
 import { type Charge, type FoundRule, hasPeriods, openCharge } from "./charges.ts";
 import { classifyCall } from "./limit-events.ts";
+import { refuseUndatedUsage } from "./measures.ts";
 import { type Call, type EventStep, holdExpiry, type Meter, NOT_HELD } from "./meters.ts";
 import { FOREVER, isForever } from "./slots.ts";
 import type { Check } from "./types.ts";
@@ -59,7 +60,7 @@ export function decide(view: LimitView, rules: RuleRows, check: Check, found?: F
   const step = chooseStep(view, charges, check);
   if (typeof step === "object") return step;
   // A repeat gets its original result, even if a new event would be too late now.
-  if (step === "duplicate") return refuseOtherLabel(view, charges, check) ?? repeat(charges, check);
+  if (step === "duplicate") return refuseOtherLabel(view, charges, check) ?? repeat(view, charges, check);
   const late = refuseLate(view, charges, check);
   if (late !== undefined) return late;
   if (check.resets === true) for (const charge of charges) reset(charge);
@@ -72,7 +73,8 @@ function openCharges(view: LimitView, rules: RuleRows, check: Check, found?: Fou
   for (const limit of check.limits) {
     const charge = openCharge(view, rules, limit, found);
     if ("code" in charge) return { refusal: charge, position: charges.length };
-    const refusal = charge.meter.refuse?.(check, limit);
+    const undated = check.isUsage && refuseUndatedUsage(view.behavior, charge.meter.measure, limit);
+    const refusal = undated ?? charge.meter.refuse?.(check, limit);
     if (refusal !== undefined) return { refusal, position: charges.length };
     for (const { meter } of charges)
       if (sharesCount(meter, charge.meter)) return { refusal: SHARED_COUNT, position: charges.length };
@@ -135,11 +137,11 @@ function refuseOtherLabel(view: LimitView, charges: readonly Charge[], check: Ch
 }
 
 /** A repeat counts nothing, and stores only the referrals that its periods lack. */
-function repeat(charges: readonly Charge[], check: Check): Decision {
+function repeat(view: LimitView, charges: readonly Charge[], check: Check): Decision {
   const changed = charges
     .flatMap(({ needsReferral, adopt, store }) => (needsReferral ? [adopt, store] : []))
     .flatMap((store) => (store === undefined ? [] : { store }));
-  return { verdicts: charges.map((one) => repeatedVerdict(one, check)), changed };
+  return { verdicts: charges.map((one) => repeatedVerdict(view, one, check)), changed };
 }
 
 /** Refuses an event that is too late for its period, and a hold that would have expired already. */
@@ -331,10 +333,12 @@ function toVerdict(
 }
 
 /** A repeat of a recorded event reports the usage right after the original. */
-function repeatedVerdict(charge: Charge, { hold }: Check): Verdict {
+function repeatedVerdict({ behavior }: LimitView, charge: Charge, { hold }: Check): Verdict {
   const { meter, event } = charge;
   if (event === undefined || event.state === "free") return toVerdict(charge, 0, undefined);
   const record = hold === undefined ? event.event?.record : undefined;
   if (record !== undefined) meter.rewind?.(record);
-  return toVerdict(charge, 0, repeatedEvent(event, event.at));
+  const isBlocked =
+    meter.blocksRepeats && charge.isEnforced && charge.limit.cost > 0n && behavior.blocksKnownIds;
+  return toVerdict(charge, isBlocked ? undefined : 0, repeatedEvent(event, event.at));
 }

@@ -1,6 +1,7 @@
 /** The meters of policies with a `measure`. They turn each call into an increment, so the ledger sees only a sum. */
 
 import { greater } from "../../../base/index.ts";
+import type { Behavior } from "../../behavior.ts";
 import { isNullLabel } from "../../labels.ts";
 import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
 import type { Measure } from "../../types.ts";
@@ -42,6 +43,21 @@ const NO_LABELS: CommandRefusal = {
   detail: "A policy with a measure has no labels. Send the event without them.",
 };
 
+const UNDATED: CommandRefusal = {
+  code: "INVALID_BODY",
+  detail:
+    "The policy has a measure, so its usage needs at: the time of the event, which a redelivery must repeat.",
+};
+
+/** An ID is known only in its own period, so a redelivery without a timestamp could count in the next period too. */
+export function refuseUndatedUsage(
+  behavior: Behavior,
+  measure: Measure | undefined,
+  { at }: Limit,
+): CommandRefusal | undefined {
+  return measure !== undefined && at === undefined && behavior.datesMeasuredUsage ? UNDATED : undefined;
+}
+
 function refuseCheck(
   { limits, hold, change, resets }: Check,
   { event, labels }: Limit,
@@ -62,6 +78,10 @@ class DistinctMeter extends QuotaMeter {
     if (refusal !== undefined || cost < 0n) return refusal;
     if (event === undefined) return cost === 0n ? undefined : NEEDS_ID;
     return cost === 1n ? undefined : ONLY_ONE;
+  }
+
+  get blocksRepeats(): boolean {
+    return this.isBlocked;
   }
 
   /** A returning user is no retry, so the response has the present count. */

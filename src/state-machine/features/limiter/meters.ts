@@ -69,6 +69,8 @@ export interface Meter {
    */
   readonly needsExpiry?: boolean;
   readonly measure?: Measure;
+  /** Whether even a recorded ID is refused, because it names a user of a blocked subject, and not a retry. */
+  readonly blocksRepeats?: boolean;
   /** Why the meter takes no call of this form, whatever its usage. */
   refuse?(check: Check, limit: Limit): CommandRefusal | undefined;
   /** How much the call raises the usage. Undefined if the meter has counted it already. */

@@ -73,12 +73,12 @@ export class QuotaMeter extends CounterMeter {
   override get extra(): bigint {
     const balance = this.#balance;
     const at = this.#usedAt;
-    if (balance.isAfterEnd(at) && !this.#isBlocked) return this.#lateExtra(balance.roomAt(at));
+    if (balance.isAfterEnd(at) && !this.isBlocked) return this.#lateExtra(balance.roomAt(at));
     return (this.#mayExceed ? this.#extra(balance.room, false) : 0n) - balance.heldElsewhere(at);
   }
 
   fitsLate(amount: bigint): boolean {
-    if (this.#isBlocked) return false;
+    if (this.isBlocked) return false;
     const room = this.#balance.roomAt(this.#usedAt);
     return room > this.#balance.room && amount <= this.capacity + this.#lateExtra(room) - this.used;
   }
@@ -124,12 +124,12 @@ export class QuotaMeter extends CounterMeter {
   }
 
   /** An override of 0 blocks a subject, whatever it has paid. */
-  get #isBlocked(): boolean {
+  protected get isBlocked(): boolean {
     return this.#quota.history.override?.settings?.max === 0n;
   }
 
   get #mayExceed(): boolean {
-    return (this.#hasGrants || this.#maxOverage > 0n) && !this.#isBlocked;
+    return (this.#hasGrants || this.#maxOverage > 0n) && !this.isBlocked;
   }
 
   override fitsAt(cost: bigint): number | undefined {
@@ -171,7 +171,7 @@ export class QuotaMeter extends CounterMeter {
   get #leftWithoutHolds(): bigint {
     const balance = this.#balance;
     const unused = greater(0n, this.capacity - this.used + this.held);
-    if (this.#isBlocked) return unused;
+    if (this.isBlocked) return unused;
     const credit = balance.credit(this.#checkedAt);
     const room = balance.roomAt(this.#usedAt);
     if (credit + balance.granted + this.#maxOverage === 0n && room === balance.room) return unused;

@@ -165,6 +165,6 @@ describe("a period whose events a wrong clock has dropped", () => {
   });
 
   it("counts no distinct ID, because it may be a dropped one", () => {
-    expect(startAfterReset({ measure: "distinct" }).record("a")).toBe("expired");
+    expect(startAfterReset({ measure: "distinct" }).record("a", "01-22")).toBe("expired");
   });
 });

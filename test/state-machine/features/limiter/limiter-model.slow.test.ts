@@ -38,7 +38,7 @@ import {
   RARE_BLOCK_CASES,
   RESTORE_CASES,
 } from "../../model/naive-limiter.ts";
-import { MEASURE_CASES, RARE_MEASURE_CASES } from "../../model/naive-measures.ts";
+import { MEASURE_CASES, RARE_MEASURE_CASES, STRICT_MEASURE_CASES } from "../../model/naive-measures.ts";
 import { bareOutcomes, NaiveModel } from "../../model/naive-model.ts";
 import {
   ASSIGNMENT_CASES,
@@ -381,6 +381,16 @@ describe("the limiter", () => {
   it("matches the reference model with direct writes to periods, in logs that continue in version 14", () => {
     for (let seed = 1; seed <= sized(6, 100); seed++)
       expectAgreement(seed, WIDE, undefined, undefined, endingInVersion14(namedPeriodHistory));
+  });
+
+  it("matches the reference model with distinct IDs and peaks, in logs that continue in version 14", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(20, 200); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, endingInVersion14(measureHistory));
+    expect(
+      STRICT_MEASURE_CASES.filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
   });
 
   it("matches the reference model when the subjects are IP addresses", () => {
