@@ -1,7 +1,7 @@
 /** Responses of a newer server, with values that this client does not know. */
 
 import { describe, expect, it } from "vitest";
-import { SmallValueCopier } from "../../src/cli/import/redis-small-values.ts";
+import { SmallValueCopier } from "../../src/cli/import/redis/small-values.ts";
 import { OutcomeUnknown, Refused, Unavailable } from "../../src/client/index.ts";
 import { counted, fakeNode, hangUp, json, problem } from "./fake-node.ts";
 import { atDeadline, clientOf, failure } from "./kit.ts";

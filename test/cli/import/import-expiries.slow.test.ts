@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseExpiry as parseInApi } from "../../../src/api/index.ts";
-import { type ExpiryOptions, parseExpiry, parseTime } from "../../../src/cli/import/expiries.ts";
+import { type ExpiryOptions, parseExpiry, parseTime } from "../../../src/cli/import/values/expiries.ts";
 import { cases, ownSeed } from "../../support/cases.ts";
 
 const RUNS = { seed: ownSeed(39_118), numRuns: cases(1_000) };

@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { FRACTION, NO_NUMBER, ROUNDED, readNumber, valueIn } from "../../../src/cli/import/numbers.ts";
+import { FRACTION, NO_NUMBER, ROUNDED, readNumber, valueIn } from "../../../src/cli/import/numbers/parse.ts";
 import { cases, ownSeed } from "../../support/cases.ts";
 
 const RUNS = { seed: ownSeed(39_117), numRuns: cases(2_000) };

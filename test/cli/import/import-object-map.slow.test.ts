@@ -5,12 +5,12 @@ import { join } from "node:path";
 import * as fc from "fast-check";
 import { afterAll, describe, expect, it } from "vitest";
 import { INT64_MAX, INT64_MIN } from "../../../src/base/index.ts";
-import { type CheckOptions, check } from "../../../src/cli/import/check.ts";
-import { COLUMNS_MAX } from "../../../src/cli/import/columns.ts";
-import { ImportError } from "../../../src/cli/import/findings.ts";
-import type { LayoutOptions } from "../../../src/cli/import/layout.ts";
-import { detectLayout } from "../../../src/cli/import/read.ts";
-import { openSource } from "../../../src/cli/import/source.ts";
+import { type CheckOptions, check } from "../../../src/cli/import/counters/check.ts";
+import { COLUMNS_MAX } from "../../../src/cli/import/file/columns.ts";
+import type { LayoutOptions } from "../../../src/cli/import/file/layout.ts";
+import { detectLayout } from "../../../src/cli/import/file/read.ts";
+import { openSource } from "../../../src/cli/import/file/source.ts";
+import { ImportError } from "../../../src/cli/import/report/findings.ts";
 import { temporaryDirectory } from "../../store/real-log.ts";
 import { cases, ownSeed } from "../../support/cases.ts";
 

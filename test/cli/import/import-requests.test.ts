@@ -2,10 +2,10 @@
 
 import { setImmediate } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
-import { toParts } from "../../../src/cli/import/batches.ts";
-import { Concurrency, finishAll } from "../../../src/cli/import/concurrency.ts";
-import { PeriodCounters } from "../../../src/cli/import/period-counters.ts";
-import { recordBatch } from "../../../src/cli/import/usage-record.ts";
+import { toParts } from "../../../src/cli/import/records/batches.ts";
+import { Concurrency, finishAll } from "../../../src/cli/import/records/concurrency.ts";
+import { PeriodCounters } from "../../../src/cli/import/usage/period-counters.ts";
+import { recordBatch } from "../../../src/cli/import/usage/send.ts";
 import { OutcomeUnknown } from "../../../src/client/index.ts";
 import { createImporter } from "./kit.ts";
 

@@ -1,7 +1,7 @@
 import * as fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
-import { readNumber, valueIn } from "../../../src/cli/import/numbers.ts";
-import { FINE_UNIT, toExact } from "../../../src/cli/import/rounding.ts";
+import { readNumber, valueIn } from "../../../src/cli/import/numbers/parse.ts";
+import { FINE_UNIT, toExact } from "../../../src/cli/import/numbers/rounding.ts";
 import { cases, ownSeed } from "../../support/cases.ts";
 import { createImporter, type Importer } from "./kit.ts";
 

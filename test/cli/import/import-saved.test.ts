@@ -3,9 +3,9 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { check } from "../../../src/cli/import/check.ts";
-import { detectLayout } from "../../../src/cli/import/read.ts";
-import { openSource } from "../../../src/cli/import/source.ts";
+import { check } from "../../../src/cli/import/counters/check.ts";
+import { detectLayout } from "../../../src/cli/import/file/read.ts";
+import { openSource } from "../../../src/cli/import/file/source.ts";
 
 const FOLDER = join(import.meta.dirname, "../../fixtures/saved");
 
