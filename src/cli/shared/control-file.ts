@@ -8,7 +8,8 @@
 
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { StartRefusal, shellWord, systemReason } from "./output.ts";
+import { shellWord, systemReason } from "../../base/index.ts";
+import { StartRefusal } from "./output.ts";
 
 const FORMAT = 1;
 

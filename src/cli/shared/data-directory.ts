@@ -2,7 +2,8 @@
 
 import { existsSync, mkdirSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { StartRefusal, systemReason } from "./output.ts";
+import { systemReason } from "../../base/index.ts";
+import { StartRefusal } from "./output.ts";
 
 /** @throws {StartRefusal} if the directory or one of its parents cannot be created. */
 export function makeDataDirectory(data: string): void {

@@ -3,7 +3,7 @@
  */
 
 import { createInterface } from "node:readline/promises";
-import { certificateReason, formatTimeSpan, visible } from "../../base/index.ts";
+import { type Explanation, formatTimeSpan, printable, shellWord, visible } from "../../base/index.ts";
 import { distrust, OutcomeUnknown, RaftallyError, Refused } from "../../client/index.ts";
 import { EXIT, KEY_RULE } from "./command.ts";
 import { LogWriter } from "./log-writer.ts";
@@ -92,29 +92,9 @@ export function wrap(text: string, indent: number): string[] {
   return [...lines, line].map((each) => " ".repeat(indent) + each);
 }
 
-/** Escapes control characters in text from a server or a user, so that the terminal does not interpret them. */
-export function printable(text: string): string {
-  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\\]/gu, (char) => {
-    if (char === "\\") return "\\\\";
-    return `\\u{${(char.codePointAt(0) ?? 0).toString(16)}}`;
-  });
-}
-
 /** On a TTY, makes the invisible characters of a key visible. A pipe gets the key unchanged. */
 export function displayKey({ screen }: Pick<Terminal, "screen">, key: string): string {
   return screen === undefined ? key : visible(key);
-}
-
-export interface Explanation {
-  readonly what: string;
-  readonly why: string;
-  readonly try: string;
-  readonly exitCode: number;
-}
-
-/** Quotes `text` for a shell, unless it is safe as a single word without quotes. */
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 
 /**
@@ -251,30 +231,3 @@ export class StartRefusal extends Error {
   /** 2 by default. */
   readonly exitCode?: number | undefined;
 }
-
-/** Translates the code of a system or TLS error into plain words. Falls back to the error's message. */
-export function systemReason(error: unknown): string {
-  const code = error instanceof Error && "code" in error ? String(error.code) : "";
-  return (
-    SYSTEM_REASONS[code] ??
-    certificateReason(code) ??
-    (error instanceof Error ? error.message : String(error))
-  );
-}
-
-const SYSTEM_REASONS: Readonly<Record<string, string>> = {
-  EACCES: "permission denied",
-  EPERM: "permission denied",
-  EROFS: "the file system is read-only",
-  ENOSPC: "the disk is full",
-  ENOTDIR: "a part of the path is a file, not a directory",
-  EISDIR: "it is a directory",
-  EEXIST: "a file with that name already exists",
-  ENOENT: "it does not exist",
-  ECONNREFUSED: "nothing listens there",
-  ECONNRESET: "the connection broke",
-  UND_ERR_SOCKET: "the connection broke",
-  ENOTFOUND: "unknown host name",
-  EHOSTUNREACH: "the host cannot be reached",
-  ENETUNREACH: "the network cannot be reached",
-};

@@ -1,8 +1,8 @@
 /** Explains that a restored or recovered cluster is paused. Its nodes report that as NO_LEADER, so that clients retry. */
 
+import { printable } from "../../base/index.ts";
 import { BadResponse, NodeClient, type RaftallyError } from "../../client/index.ts";
 import type { ClientValues } from "./options.ts";
-import { printable } from "./output.ts";
 import type { Terminal } from "./terminal.ts";
 
 export const PAUSE_ADVICE =

@@ -2,7 +2,8 @@
 
 import { X509Certificate } from "node:crypto";
 import { readFile } from "node:fs/promises";
-import { StartRefusal, systemReason } from "./output.ts";
+import { systemReason } from "../../base/index.ts";
+import { StartRefusal } from "./output.ts";
 
 /** @throws {StartRefusal} if the file is invalid. */
 export async function readAuthorities(path: string): Promise<string> {

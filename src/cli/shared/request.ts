@@ -1,6 +1,6 @@
 /** Helpers for the commands that send requests to a running cluster. */
 
-import { SCAN_WAIT_MS } from "../../base/index.ts";
+import { CommandFailure, SCAN_WAIT_MS } from "../../base/index.ts";
 import {
   type ClientOptions,
   type Json,
@@ -11,7 +11,6 @@ import {
   Refused,
 } from "../../client/index.ts";
 import type { Parsed } from "./command.ts";
-import { CommandFailure } from "./command-failure.ts";
 import { accessAdvice } from "./credentials.ts";
 import { withLocalNodes } from "./here.ts";
 import { type ClientValues, DEFAULT_DATA } from "./options.ts";

@@ -1,7 +1,11 @@
 /** An error that a command raises itself, as opposed to an error response from the cluster. */
 
-import { EXIT } from "./command.ts";
-import type { Explanation } from "./output.ts";
+export interface Explanation {
+  readonly what: string;
+  readonly why: string;
+  readonly try: string;
+  readonly exitCode: number;
+}
 
 export class CommandFailure extends Error {
   override readonly name: string = "CommandFailure";
@@ -14,5 +18,5 @@ export class CommandFailure extends Error {
 }
 
 export function commandFailure(what: string, why: string, advice: string): CommandFailure {
-  return new CommandFailure({ what, why, try: advice, exitCode: EXIT.failed });
+  return new CommandFailure({ what, why, try: advice, exitCode: 1 });
 }
