@@ -60,7 +60,9 @@ const config: InputOptions & { readonly output: OutputOptions } = {
   // What is installed beside the package stays there, and gets its own updates.
   external: (id) => !id.startsWith(".") && !isAbsolute(id),
   // Without this, a front-end thread would load the whole node for its first backup, and hold up requests meanwhile.
-  treeshake: { moduleSideEffects: [{ test: /src[\\/](?:node|store)[\\/]index\.ts$/, sideEffects: false }] },
+  treeshake: {
+    moduleSideEffects: [{ test: /src[\\/](?:backup|node|store)[\\/]index\.ts$/, sideEffects: false }],
+  },
   plugins: [keepPlaces(), copyDocsScript()],
   output: {
     dir: "dist",

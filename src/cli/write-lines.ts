@@ -4,7 +4,8 @@ import { createWriteStream, rmSync } from "node:fs";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
-import { commandFailure, publishFile } from "./shared/index.ts";
+import { publishFile } from "../backup/files/index.ts";
+import { commandFailure } from "./shared/index.ts";
 
 const BATCH_LINES = 500;
 

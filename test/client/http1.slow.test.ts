@@ -6,7 +6,7 @@ import type { AddressInfo, Socket } from "node:net";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
 import { Agent, getGlobalDispatcher, MockAgent, setGlobalDispatcher } from "undici";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { fetchWhileHealthy } from "../../src/cli/shared/snapshot-wait.ts";
+import { fetchWhileHealthy } from "../../src/backup/snapshot-wait.ts";
 import { type ClientOptions, NodeClient, RaftallyClient } from "../../src/client/index.ts";
 import { Authority } from "../support/certificates.ts";
 import { until } from "../support/until.ts";

@@ -2,6 +2,7 @@
 
 import { existsSync } from "node:fs";
 import { setImmediate } from "node:timers/promises";
+import { fileExistsError } from "../../backup/files/index.ts";
 import { countOf, PAGE_MAX } from "../../base/index.ts";
 import {
   type LeftOutCounter,
@@ -21,7 +22,6 @@ import {
   displayKey,
   EXIT,
   explainingErrors,
-  fileExistsError,
   formatRecords,
   omitUndefined,
   type ParsedBy,

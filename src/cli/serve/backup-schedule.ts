@@ -2,6 +2,14 @@
 
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
+import { publishFile } from "../../backup/files/index.ts";
+import {
+  type CheckedBackup,
+  downloadBackup,
+  recordBackup,
+  testReplay,
+  testRestore,
+} from "../../backup/index.ts";
 import { formatTimeSpan } from "../../base/index.ts";
 import { NodeClient } from "../../client/index.ts";
 import {
@@ -13,26 +21,22 @@ import {
 } from "../../node/index.ts";
 import {
   type BACKUP_OPTIONS,
-  type CheckedBackup,
   type CommandFailure,
   commandFailure,
-  copyState,
   EXIT,
   explainingErrors,
   type ParsedBy,
-  printManifest,
-  publishFile,
-  recordBackup,
   shellWord,
   systemReason,
   type Terminal,
+  toDownloadSource,
 } from "../shared/index.ts";
+import { printManifest } from "../storage/backup-output.ts";
 import { markSaved, readSavedAt } from "./backup-completion.ts";
 import type { Retention } from "./backup-pruning.ts";
 import { BackupReporter, raiseAlert } from "./backup-reports.ts";
 import { checkBackupSpace } from "./backup-space.ts";
 import { BackupTimer } from "./backup-timer.ts";
-import { testReplay, testRestore } from "./backup-verification.ts";
 import { BackupVolume } from "./backup-volume.ts";
 import { LogFollower, STRANGER_REASONS, type Stranger } from "./log-follower.ts";
 import { LogHistory } from "./log-history.ts";
@@ -201,6 +205,7 @@ export class BackupSchedule {
   /** Returns undefined if the schedule was stopped before the download was complete. */
   async #saveBackup(): Promise<{ readonly backup: CheckedBackup; readonly file: string } | undefined> {
     const { reload, terminal } = this.#options;
+    const output = { warn: (message: string) => terminal.error(message) };
     const follower = this.#follower;
     if (follower.stranger !== undefined) throw this.#refuse(follower.stranger);
     const file = join(this.#folder, formatBackupName(Date.now()));
@@ -210,12 +215,13 @@ export class BackupSchedule {
       await Promise.all(this.#nodes().map((node) => checkBackupSpace(node, this.#folder, this.#stop)));
       if (this.#stop.aborted) return undefined;
       const time = follower.source?.page.time;
-      const source = await copyState(reload(), part, { terminal, stop: this.#stop }).catch(
-        (error: unknown) => {
-          if (!this.#stop.aborted) throw error;
-          terminal.error("The schedule was stopped during a backup. The unfinished backup is discarded.");
-        },
-      );
+      const source = await downloadBackup(toDownloadSource(reload()), part, {
+        output,
+        stop: this.#stop,
+      }).catch((error: unknown) => {
+        if (!this.#stop.aborted) throw error;
+        terminal.error("The schedule was stopped during a backup. The unfinished backup is discarded.");
+      });
       if (source === undefined) return undefined;
       const backup = await testRestore(part, this.#folder);
       const verdict = follower.stranger ?? this.#history.judgeBackup(backup);
@@ -232,7 +238,7 @@ export class BackupSchedule {
       this.#copy.backupQueue?.wake();
       this.#reporter.onBackupSaved();
       printManifest(backup, file, { json: reload().values.json, terminal });
-      await recordBackup(source, backup, terminal);
+      await recordBackup(source, backup, output);
       return { backup, file };
     } finally {
       this.#volume.endBackup();

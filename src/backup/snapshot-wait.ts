@@ -3,7 +3,7 @@
  * `fetch` waits no longer than that for the headers, so the node's health limits the wait instead.
  */
 
-import type { NodeClient } from "../../client/index.ts";
+import type { NodeClient } from "../client/index.ts";
 
 const PROBE_INTERVAL_MS = 30_000;
 const UNHEALTHY_MINUTES = 5;

@@ -1,11 +1,49 @@
-/** The two tests of a scheduled backup: it can be restored, and the previous backup and the log lead to it. */
+/** Verifies downloaded backups. A schedule tests that each can be restored, and that the previous backup and the log lead to it. */
 
 import { mkdtempSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { NewerBackupError, replayToBackup, restoreBackup } from "../../node/index.ts";
-import { nodeId } from "../../node/service/index.ts";
-import { type CheckedBackup, commandFailure, explainBackupError, systemReason } from "../shared/index.ts";
+import { type CommandFailure, commandFailure, systemReason } from "../base/index.ts";
+import { nodeId } from "../raft/index.ts";
+import {
+  type BackupManifest,
+  NewerBackupError,
+  readBackup,
+  replayToBackup,
+  restoreBackup,
+} from "../store/index.ts";
+
+/** A backup whose checksums match. */
+export interface CheckedBackup extends BackupManifest {
+  /** False if the state has a newer format, so that its rows could not be read. */
+  readonly verified: boolean;
+}
+
+/** Converts the error of an unreadable backup to a CommandFailure. Returns undefined for any other error. */
+export function explainBackupError(error: unknown): CommandFailure | undefined {
+  if (!(error instanceof Error && error.name === "BackupError")) return undefined;
+  const code = "code" in error ? error.code : undefined;
+  if (code === "uncovered")
+    return commandFailure("The backups do not have that state.", error.message, "another --until");
+  const advice = code === "newerFormat" ? "upgrade the raftally command" : "another backup file";
+  return commandFailure("The backup cannot be read.", error.message, advice);
+}
+
+/** The check of a one-off backup, which adds up its rows in `scratch`. */
+export async function verifyBackup(part: string, scratch: string): Promise<CheckedBackup> {
+  try {
+    return { ...(await readBackup(part, scratch)), verified: true };
+  } catch (error) {
+    if (error instanceof NewerBackupError) return { ...error.manifest, verified: false };
+    if (!(error instanceof Error && error.name === "BackupError")) throw error;
+    if ("code" in error && error.code === "newerFormat") throw explainBackupError(error);
+    throw commandFailure(
+      "The downloaded backup is incomplete or corrupted, and was deleted.",
+      error.message,
+      "again, or another --url",
+    );
+  }
+}
 
 async function withScratch<T>(folder: string, work: (scratch: string) => Promise<T>): Promise<T> {
   const scratch = mkdtempSync(join(folder, ".raftally-trial-"));
