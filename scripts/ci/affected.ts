@@ -36,12 +36,21 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     ],
     commands: [FUZZ],
   },
+  "src/backup": {
+    tests: [
+      "cli/{changes-until,export*,saving}",
+      "e2e/{balanced-upgrade,disaster,erase,old-schedule,restored-*}",
+      "repo/examples/*-life",
+      "repo/docs/runbook",
+    ],
+    commands: chaos("back-up", "disaster"),
+  },
   "src/base": {
     tests: ["dashboard/limits", "cli/request", "store/differential*", "repo/docs/code-blocks", ...UPGRADES],
     commands: [FUZZ],
   },
-  "src/cli": { tests: ["repo/docs/*", "e2e/disaster", "e2e/skip-entry", "store/shrink*"] },
-  "src/cli/shared": { tests: ["cli/*", "cli/serve/*", "cli/local/*", "cli/import/*"] },
+  "src/cli": { tests: ["repo/docs/*", "e2e/disaster", "e2e/skip-entry", "store/shrink*", "backup/**/*"] },
+  "src/cli/shared": { tests: ["cli/*", "cli/serve/*", "backup/**/*", "cli/local/*", "cli/import/*"] },
   "src/client": {
     tests: [
       "cli/*",

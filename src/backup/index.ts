@@ -5,10 +5,10 @@
 
 export { type DownloadSource, downloadBackup } from "./download.ts";
 export { recordBackup, reportOneOffBackup } from "./records.ts";
+export { openScheduleDirectory, type ScheduleDirectory } from "./schedule/directory.ts";
+export { BackupSchedule, type ScheduleOutput } from "./schedule/schedule.ts";
 export {
   type CheckedBackup,
   explainBackupError,
-  testReplay,
-  testRestore,
   verifyBackup,
 } from "./verification.ts";

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { checkBackupSpace } from "../../src/backup/schedule/space.ts";
 import { MetricsText } from "../../src/base/index.ts";
-import { checkBackupSpace } from "../../src/cli/serve/backup-space.ts";
 import { fetchMetrics } from "../../src/client/doctor/poll.ts";
 import { NodeClient } from "../../src/client/index.ts";
 import { startTestNode, type TestNode } from "../../src/testing/index.ts";

@@ -1,6 +1,5 @@
 import { expect, it } from "vitest";
 import { RaftallyClient } from "../../src/client/index.ts";
-import { start } from "./processes.ts";
 import {
   awaitCopy,
   makeFolder,
@@ -9,7 +8,8 @@ import {
   startCluster,
   startSchedule,
   stopSchedule,
-} from "./serve/schedule-kit.ts";
+} from "../backup/schedule-kit.ts";
+import { start } from "./processes.ts";
 import { raftally } from "./terminal.ts";
 
 const READY = /^\{"url".*$/m;

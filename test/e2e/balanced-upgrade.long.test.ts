@@ -10,7 +10,7 @@ import { type ProcessCluster, type Running, startProgram } from "../../chaos/ind
 import { defined, NEWEST_VERSION } from "../../src/base/index.ts";
 import { NodeClient, type RaftallyClient } from "../../src/client/index.ts";
 import { listStretches } from "../../src/store/archive/listing.ts";
-import { listFiles, makeFolder, SAVED, startSchedule, stopSchedule } from "../cli/serve/schedule-kit.ts";
+import { listFiles, makeFolder, SAVED, startSchedule, stopSchedule } from "../backup/schedule-kit.ts";
 import { raftally } from "../cli/terminal.ts";
 import { requires } from "../support/capability.ts";
 import { checkOutRelease, LATEST_RELEASE } from "../support/released.ts";

@@ -6,7 +6,7 @@ import { type Ended, ProcessCluster, type Running, startProgram } from "../../ch
 import { defined, NEWEST_VERSION } from "../../src/base/index.ts";
 import { NodeClient } from "../../src/client/index.ts";
 import { listStretches } from "../../src/store/archive/listing.ts";
-import { countMatches, listFiles, makeFolder, SAVED, stopSchedule } from "../cli/serve/schedule-kit.ts";
+import { countMatches, listFiles, makeFolder, SAVED, stopSchedule } from "../backup/schedule-kit.ts";
 import { requires } from "../support/capability.ts";
 import { LATEST_RELEASE } from "../support/released.ts";
 import { until } from "../support/until.ts";

@@ -8,8 +8,8 @@ import {
   listStoredBackups,
   type Origin,
   type StoredBackup,
-} from "../../node/index.ts";
-import { readSavedAt } from "./backup-completion.ts";
+} from "../../store/index.ts";
+import { readSavedAt } from "../schedule/completion.ts";
 import type { Backlog } from "./shipping-queue.ts";
 import { ShippingRecord } from "./shipping-record.ts";
 

@@ -16,8 +16,8 @@ import type { ProcessCluster } from "../../../chaos/index.ts";
 import { defined, MetricsText } from "../../../src/base/index.ts";
 import { NodeClient } from "../../../src/client/index.ts";
 import { listLogNames, listStretches } from "../../../src/store/archive/listing.ts";
+import { raftally } from "../../cli/terminal.ts";
 import { until } from "../../support/until.ts";
-import { raftally } from "../terminal.ts";
 import {
   awaitCopy,
   countMatches,
@@ -30,7 +30,7 @@ import {
   startCluster,
   startSchedule,
   stopSchedule,
-} from "./schedule-kit.ts";
+} from "../schedule-kit.ts";
 
 const REFUSED = /No backup was added/;
 

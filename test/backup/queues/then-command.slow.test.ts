@@ -8,10 +8,10 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { NodeClient } from "../../../src/client/index.ts";
 import { formatBackupName } from "../../../src/store/index.ts";
 import { startTestNode, type TestNode } from "../../../src/testing/index.ts";
+import { raftally } from "../../cli/terminal.ts";
 import { until } from "../../support/until.ts";
-import { raftally } from "../terminal.ts";
-import { countMatches, listFiles, makeFolder, SAVED, startSchedule, stopSchedule } from "./schedule-kit.ts";
-import { HOUR_MS } from "./schedule-samples.ts";
+import { countMatches, listFiles, makeFolder, SAVED, startSchedule, stopSchedule } from "../schedule-kit.ts";
+import { HOUR_MS } from "../schedule-samples.ts";
 
 let node: TestNode;
 let client: NodeClient;

@@ -5,10 +5,9 @@
 
 import { statfs } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import { formatBytes, MetricsText } from "../../base/index.ts";
+import { commandFailure, formatBytes, MetricsText } from "../../base/index.ts";
 import type { NodeClient } from "../../client/index.ts";
-import { diskBytes } from "../../node/index.ts";
-import { commandFailure } from "../shared/index.ts";
+import { diskBytes } from "../../store/index.ts";
 
 export type NodeDisk = Readonly<Record<"stateBytes" | "neededBytes" | "totalBytes" | "freeBytes", number>>;
 

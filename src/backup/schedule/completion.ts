@@ -4,7 +4,7 @@
  */
 
 import { statSync, utimesSync } from "node:fs";
-import type { StoredBackup } from "../../node/index.ts";
+import type { StoredBackup } from "../../store/index.ts";
 
 /** Returns the current time. */
 export function markSaved(path: string): number {

@@ -1,7 +1,7 @@
 /** The nodes from which a backup schedule reads the log. They take turns, so that each of them retains its segments. */
 
+import { printable } from "../../base/index.ts";
 import { BadResponse, type LogPage, type LogQuery, NodeClient, NoResponse } from "../../client/index.ts";
-import { printable } from "../shared/index.ts";
 
 /** The timeout doubles while pages time out, because a segment of 8 MiB can take long on a slow link. */
 const TIMEOUT_MS = { min: 2_000, max: 64_000 } as const;

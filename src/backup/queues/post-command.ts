@@ -2,9 +2,9 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { formatExactDuration } from "../../base/index.ts";
-import { commandFailure, systemReason, type Terminal } from "../shared/index.ts";
-import { pause } from "./pause.ts";
+import { commandFailure, formatExactDuration, systemReason } from "../../base/index.ts";
+import type { CommandOutput } from "../output.ts";
+import { pause } from "../pause.ts";
 
 /** How long a command may continue after this process has received a stop signal. */
 const STOP_GRACE_MS = 8_000;
@@ -24,14 +24,14 @@ export interface PostCommand {
 export async function runPostCommand(
   file: string,
   { option, command, timeoutMs }: PostCommand,
-  terminal: Terminal,
+  output: CommandOutput,
   stop: AbortSignal,
 ): Promise<void> {
   // SIGPIPE would kill a command that prints to a pipe without a reader.
-  const output = terminal.isClosed?.() ? "ignore" : "inherit";
+  const printsTo = output.isClosed() ? "ignore" : "inherit";
   // A detached shell leads a process group, which includes its children, such as rsync and its ssh.
   const child = spawn("sh", ["-c", command, "sh", file], {
-    stdio: ["ignore", output, output],
+    stdio: ["ignore", printsTo, printsTo],
     detached: true,
   });
   const ended = new AbortController();

@@ -4,8 +4,9 @@ import { rm, stat } from "node:fs/promises";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { formatBytes } from "../../base/index.ts";
 import type { NodeClient } from "../../client/index.ts";
-import { inspectLog, type LogFile, listLogNames, listStoredBackups } from "../../node/index.ts";
-import type { Terminal } from "../shared/index.ts";
+import { inspectLog, type LogFile, listLogNames, listStoredBackups } from "../../store/index.ts";
+import type { Output } from "../output.ts";
+import type { LogHistory } from "./log-history.ts";
 import {
   type Inventory,
   listExpired,
@@ -15,9 +16,8 @@ import {
   type Retention,
   type StoredFile,
   selectOwn,
-} from "./backup-pruning.ts";
-import { COPIES, fetchDisk, hasSameFreeSpace, measureDisk } from "./backup-space.ts";
-import type { LogHistory } from "./log-history.ts";
+} from "./pruning.ts";
+import { COPIES, fetchDisk, hasSameFreeSpace, measureDisk } from "./space.ts";
 
 /** The log leaves this much of the volume free, for other programs and for its own growth during a backup. */
 const MARGIN = { share: 0.05, bytesMax: 1_073_741_824 } as const;
@@ -29,7 +29,7 @@ const HEADERS_PER_TURN = 200;
 interface VolumeOptions extends Retention {
   readonly folder: string;
   readonly history: LogHistory;
-  readonly terminal: Terminal;
+  readonly output: Output;
   readonly isUnsent: (file: StoredFile) => boolean;
 }
 
@@ -166,6 +166,6 @@ export class BackupVolume {
     }
     if (last === undefined) return;
     const what = "end" in last ? `the log up to index ${last.end.index}` : `the backups up to ${last.path}`;
-    this.#options.terminal.error(`The disk is nearly full, so ${what} had to be deleted early.`);
+    this.#options.output.warn(`The disk is nearly full, so ${what} had to be deleted early.`);
   }
 }

@@ -9,7 +9,7 @@ import {
   relate,
   type StoredBackup,
   type Stretch,
-} from "../../node/index.ts";
+} from "../../store/index.ts";
 
 /** A follower may have applied an entry a little before the leader, which is then current without it. */
 const APPLY_SKEW_MS = 2_000;

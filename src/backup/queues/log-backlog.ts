@@ -10,7 +10,7 @@ import {
   type NamedLog,
   parseLogName,
   type Stretch,
-} from "../../node/index.ts";
+} from "../../store/index.ts";
 import type { Backlog } from "./shipping-queue.ts";
 import { ShippingRecord } from "./shipping-record.ts";
 

@@ -1,7 +1,8 @@
 /** Passes files to `--then` or `--then-log`, one at a time, and retries until the command has accepted each. */
 
-import { CommandFailure, systemReason, type Terminal } from "../shared/index.ts";
-import { pause } from "./pause.ts";
+import { CommandFailure, systemReason } from "../../base/index.ts";
+import type { CommandOutput } from "../output.ts";
+import { pause } from "../pause.ts";
 import { type PostCommand, runPostCommand } from "./post-command.ts";
 
 const RETRY_MS = { min: 1_000, max: 60_000 } as const;
@@ -16,7 +17,7 @@ export interface Backlog<File> {
 }
 
 interface QueueOptions extends PostCommand {
-  readonly terminal: Terminal;
+  readonly output: CommandOutput;
   readonly stop: AbortSignal;
 }
 
@@ -43,7 +44,7 @@ export class ShippingQueue<File extends { readonly path: string }> {
   }
 
   async #sendWithRetries(): Promise<void> {
-    const { option, terminal, stop } = this.#options;
+    const { option, output, stop } = this.#options;
     let retryMs: number = RETRY_MS.min;
     while (this.#hasWork) {
       this.#hasWork = false;
@@ -54,7 +55,7 @@ export class ShippingQueue<File extends { readonly path: string }> {
         const isCommand = error instanceof CommandFailure;
         const what = isCommand ? error.message : `The files cannot be passed to ${option}.`;
         const why = isCommand ? error.explanation.why : systemReason(error);
-        terminal.error(`${what} It will be retried (${why}).`);
+        output.warn(`${what} It will be retried (${why}).`);
         if (stop.aborted) break;
         this.#hasWork = true;
         await pause(retryMs, stop);
@@ -65,12 +66,12 @@ export class ShippingQueue<File extends { readonly path: string }> {
   }
 
   async #sendAll(): Promise<void> {
-    const { terminal, stop } = this.#options;
+    const { output, stop } = this.#options;
     const unsent = await this.#backlog.listUnsent();
     for (const [at, file] of unsent.entries()) {
       // A long backlog waits for the next start.
       if (stop.aborted && unsent.length - at > FILES_AT_STOP_MAX) return;
-      await this.#backlog.send(file, () => runPostCommand(file.path, this.#options, terminal, stop));
+      await this.#backlog.send(file, () => runPostCommand(file.path, this.#options, output, stop));
       // A new backup goes before the rest of this list.
       if (this.#hasWork) return;
     }

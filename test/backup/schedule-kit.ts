@@ -3,14 +3,14 @@
 import { mkdtempSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { onTestFinished } from "vitest";
-import { type ClusterOptions, ProcessCluster, type Running, startProgram } from "../../../chaos/index.ts";
-import { operatorToken } from "../../../src/node/access/index.ts";
-import { listStretches } from "../../../src/store/archive/listing.ts";
-import { replayLog } from "../../../src/store/archive/replay.ts";
-import { listStoredBackups } from "../../../src/store/index.ts";
-import { extractBackup } from "../../../src/store/snapshots/backup-read.ts";
-import { temporaryDirectory } from "../../store/real-log.ts";
-import { until } from "../../support/until.ts";
+import { type ClusterOptions, ProcessCluster, type Running, startProgram } from "../../chaos/index.ts";
+import { operatorToken } from "../../src/node/access/index.ts";
+import { listStretches } from "../../src/store/archive/listing.ts";
+import { replayLog } from "../../src/store/archive/replay.ts";
+import { listStoredBackups } from "../../src/store/index.ts";
+import { extractBackup } from "../../src/store/snapshots/backup-read.ts";
+import { temporaryDirectory } from "../store/real-log.ts";
+import { until } from "../support/until.ts";
 
 export const SAVED: RegExp = /digest \d+, verified/;
 export const REPLAYED: RegExp = /replay to the same digest/;

@@ -2,12 +2,13 @@
 
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { systemReason } from "../../base/index.ts";
 import type { LogPage, NodeClient } from "../../client/index.ts";
-import { encodeFrame, type LogWriter, relate } from "../../node/index.ts";
-import { systemReason, type Terminal } from "../shared/index.ts";
+import { encodeFrame, type LogWriter, relate } from "../../store/index.ts";
+import type { Output } from "../output.ts";
+import { pause } from "../pause.ts";
 import type { LogHistory, Position, Verdict } from "./log-history.ts";
 import type { LogSources, SourcePage } from "./log-sources.ts";
-import { pause } from "./pause.ts";
 
 const POLL_MS = 1_000;
 /** The pause between two pages while the schedule catches up. */
@@ -34,7 +35,7 @@ export type Stranger = keyof typeof STRANGER_REASONS;
 
 interface FollowerOptions {
   readonly folder: string;
-  readonly terminal: Terminal;
+  readonly output: Output;
   readonly history: LogHistory;
   readonly sources: LogSources;
   readonly writer: LogWriter;
@@ -166,14 +167,14 @@ export class LogFollower {
   }
 
   async #skipGap(position: Position, page: LogPage): Promise<number> {
-    const { history, terminal } = this.#options;
+    const { history, output } = this.#options;
     if (this.#gapPolls < PATIENCE_POLLS) return POLL_MS;
     // The nodes may still have the log after the latest backup, which saves a new backup.
     if (history.backup !== undefined && history.backup.index > position.index)
       history.beginStretch(history.backup);
     else await this.#beginStretch(page);
     const range = `${position.index + 1} to ${history.position?.index}`;
-    terminal.error(
+    output.warn(
       `The log's copy has a gap: no node has the entries ${range}. A full backup covers their writes.`,
     );
     return CATCH_UP_MS;
@@ -181,12 +182,12 @@ export class LogFollower {
 
   /** Fetching the entries again would not do, because whoever has deleted the file may have deleted the backups too. */
   #skipDeletedFile(): void {
-    const { history, terminal } = this.#options;
+    const { history, output } = this.#options;
     this.#copiedUntil = this.#file?.copiedBefore;
     this.#file = undefined;
     if (this.#backupTime !== undefined) this.recordBackupTime(this.#backupTime);
     if (history.position !== undefined) history.beginStretch(history.position);
-    terminal.error(
+    output.warn(
       `The log's copy has a gap: its open file was deleted at index ${history.position?.index}. A full backup covers its writes.`,
     );
   }
@@ -241,9 +242,9 @@ export class LogFollower {
   }
 
   #succeed(): void {
-    const { history, terminal } = this.#options;
+    const { history, output } = this.#options;
     if (this.#problem !== undefined)
-      terminal.error(`The log is being copied, at index ${history.position?.index}.`);
+      output.warn(`The log is being copied, at index ${history.position?.index}.`);
     this.#problem = undefined;
     this.#failedPolls = 0;
   }
@@ -252,6 +253,6 @@ export class LogFollower {
     this.#failedPolls += polls;
     if (this.isCopying || problem === this.#problem) return;
     this.#problem = problem;
-    this.#options.terminal.error(`The log is NOT being copied: ${problem}.`);
+    this.#options.output.warn(`The log is NOT being copied: ${problem}.`);
   }
 }

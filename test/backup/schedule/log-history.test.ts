@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { BackupTimer } from "../../../src/cli/serve/backup-timer.ts";
-import { LogHistory, type Verdict } from "../../../src/cli/serve/log-history.ts";
+import { LogHistory, type Verdict } from "../../../src/backup/schedule/log-history.ts";
+import { BackupTimer } from "../../../src/backup/schedule/timer.ts";
 import type { LogPage } from "../../../src/client/index.ts";
-import type { LogFile, StoredBackup } from "../../../src/node/index.ts";
+import type { LogFile, StoredBackup } from "../../../src/store/index.ts";
 import {
   backup,
   EMPTIED,
@@ -14,7 +14,7 @@ import {
   RESTORED,
   RESTORED_AGAIN,
   SHOP,
-} from "./schedule-samples.ts";
+} from "../schedule-samples.ts";
 
 function open(backups: readonly StoredBackup[], file?: LogFile): LogHistory {
   return new LogHistory(backups, file && { start: file.start, end: file.end, files: [file] });

@@ -1,10 +1,10 @@
 /** The copy that `--then` and `--then-log` make. Each command has its own queue, so that neither waits for the other. */
 
-import { type LogFile, relate, type StoredBackup, type Stretch } from "../../node/index.ts";
-import type { Terminal } from "../shared/index.ts";
+import { type LogFile, relate, type StoredBackup, type Stretch } from "../../store/index.ts";
+import type { CommandOutput } from "../output.ts";
+import type { LogHistory } from "../schedule/log-history.ts";
 import { BackupBacklog, type SentBackup } from "./backup-backlog.ts";
 import { LogBacklog } from "./log-backlog.ts";
-import type { LogHistory } from "./log-history.ts";
 import { ShippingQueue } from "./shipping-queue.ts";
 
 const LOG_COMMAND_TIMEOUT_MS = 600_000;
@@ -17,7 +17,7 @@ interface CopyOptions {
   readonly backupCommand: string | undefined;
   readonly backupTimeoutMs: number;
   readonly logCommand: string | undefined;
-  readonly terminal: Terminal;
+  readonly output: CommandOutput;
   readonly stop: AbortSignal;
 }
 
@@ -33,18 +33,18 @@ export class RemoteCopy {
   readonly logQueue: Queue | undefined;
 
   constructor(options: CopyOptions) {
-    const { folder, backups, stretches, history, backupCommand, logCommand, terminal, stop } = options;
+    const { folder, backups, stretches, history, backupCommand, logCommand, output, stop } = options;
     this.#history = history;
     if (backupCommand !== undefined) {
       this.#backups = new BackupBacklog(folder, backupCommand, backups);
       const command = { command: backupCommand, timeoutMs: options.backupTimeoutMs };
-      this.backupQueue = new ShippingQueue(this.#backups, { option: "--then", ...command, terminal, stop });
+      this.backupQueue = new ShippingQueue(this.#backups, { option: "--then", ...command, output, stop });
     }
     if (logCommand !== undefined) {
       const backupIndex = history.backup?.index ?? 0;
       this.#log = new LogBacklog({ folder, command: logCommand, stretches, backupIndex });
       const command = { command: logCommand, timeoutMs: LOG_COMMAND_TIMEOUT_MS };
-      this.logQueue = new ShippingQueue(this.#log, { option: "--then-log", ...command, terminal, stop });
+      this.logQueue = new ShippingQueue(this.#log, { option: "--then-log", ...command, output, stop });
     }
   }
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { type Inventory, listExpired, selectOwn } from "../../../src/cli/serve/backup-pruning.ts";
-import { backup, EMPTIED, GROWN, HOUR_MS, logFile, RESTORED, SHOP } from "./schedule-samples.ts";
+import { type Inventory, listExpired, selectOwn } from "../../../src/backup/schedule/pruning.ts";
+import { backup, EMPTIED, GROWN, HOUR_MS, logFile, RESTORED, SHOP } from "../schedule-samples.ts";
 
 /** With `--every 1h --keep 2`, just after the backup of hour 3. */
 function prune(

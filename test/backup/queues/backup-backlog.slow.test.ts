@@ -1,10 +1,10 @@
 import { copyFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { expect, it } from "vitest";
-import { BackupBacklog } from "../../../src/cli/serve/backup-backlog.ts";
-import { formatBackupName, listStoredBackups } from "../../../src/node/index.ts";
+import { BackupBacklog } from "../../../src/backup/queues/backup-backlog.ts";
+import { formatBackupName, listStoredBackups } from "../../../src/store/index.ts";
 import { oldBackup } from "../../store/backup-source.ts";
-import { makeFolder } from "./schedule-kit.ts";
+import { makeFolder } from "../schedule-kit.ts";
 
 const NAMES = [3, 2, 1].map((day) => formatBackupName(Date.UTC(2026, 0, day)));
 

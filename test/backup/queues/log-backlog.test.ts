@@ -1,10 +1,10 @@
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { LogBacklog } from "../../../src/cli/serve/log-backlog.ts";
+import { LogBacklog } from "../../../src/backup/queues/log-backlog.ts";
 import { encodeFrame, LogWriter, listLogNames, listStretches } from "../../../src/store/index.ts";
-import { makeFolder } from "./schedule-kit.ts";
-import { logFile } from "./schedule-samples.ts";
+import { makeFolder } from "../schedule-kit.ts";
+import { logFile } from "../schedule-samples.ts";
 
 /** A directory with one finished log file for each range of indexes. */
 async function writeLog(...ranges: readonly (readonly [number, number])[]): Promise<string> {

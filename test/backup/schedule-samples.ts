@@ -1,8 +1,8 @@
 /** The backups, log files and pages of made-up clusters. */
 
-import type { LogPage } from "../../../src/client/index.ts";
-import type { BackupManifest, LogFile, Origin, StoredBackup } from "../../../src/node/index.ts";
-import { index, NO_CONFIGURATION, nodeId, term } from "../../../src/raft/index.ts";
+import type { LogPage } from "../../src/client/index.ts";
+import { index, NO_CONFIGURATION, nodeId, term } from "../../src/raft/index.ts";
+import type { BackupManifest, LogFile, Origin, StoredBackup } from "../../src/store/index.ts";
 
 export const HOUR_MS = 3_600_000;
 export const SHOP: Origin = { clusterId: "shop", incarnations: ["a", "b", "c"] };

@@ -8,14 +8,14 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, it, onTestFinished, type TestContext } from "vitest";
 import { EXECUTABLE, ProcessCluster } from "../../../chaos/index.ts";
-import { checkBackupSpace } from "../../../src/cli/serve/backup-space.ts";
+import { checkBackupSpace } from "../../../src/backup/schedule/space.ts";
 import { NodeClient } from "../../../src/client/index.ts";
 import { listStretches } from "../../../src/store/index.ts";
+import { raftally } from "../../cli/terminal.ts";
 import { temporaryDirectory } from "../../store/real-log.ts";
 import { requires } from "../../support/capability.ts";
 import { until } from "../../support/until.ts";
-import { raftally } from "../terminal.ts";
-import * as kit from "./schedule-kit.ts";
+import * as kit from "../schedule-kit.ts";
 
 const MIB = 1_048_576;
 const DISK_MIB = 64;

@@ -1,11 +1,11 @@
 /** A backup schedule's reports to the cluster, for the alerts, the doctor and the dashboard. */
 
 import { BadResponse, type LogReport, NodeClient } from "../../client/index.ts";
-import type { Terminal } from "../shared/index.ts";
+import type { Output } from "../output.ts";
+import { pause } from "../pause.ts";
+import type { RemoteCopy } from "../queues/remote-copy.ts";
 import type { LogFollower } from "./log-follower.ts";
 import type { Connection } from "./log-sources.ts";
-import { pause } from "./pause.ts";
-import type { RemoteCopy } from "./remote-copy.ts";
 
 /** A backup is overdue once it is this many ms late. */
 const ALERT_GRACE_MS = 600_000;
@@ -25,7 +25,7 @@ interface ReporterOptions {
   readonly copy: RemoteCopy;
   /** When the current cluster's latest backup was saved, by the schedule's clock; undefined if it has none. */
   readonly savedAt: () => number | undefined;
-  readonly terminal: Terminal;
+  readonly output: Output;
 }
 
 export class BackupReporter {
@@ -71,7 +71,7 @@ export class BackupReporter {
 
   /** Tells the cluster when the next backup is due, at the start and after each backup. With `--then`, only sent backups count. */
   async #announce(signal: AbortSignal): Promise<void> {
-    const { connection, follower, copy, savedAt, terminal } = this.#options;
+    const { connection, follower, copy, savedAt, output } = this.#options;
     // A cluster that is not known to be the directory's must keep its due time, or its alert would end.
     if (follower.stranger !== undefined || (follower.source === undefined && !this.#hasSaved)) return;
     const completedAt = (copy.backupQueue === undefined ? savedAt() : copy.latestBackup?.completedAt) ?? 0;
@@ -97,7 +97,7 @@ export class BackupReporter {
     else this.#announceDueMs = performance.now() + RETRY_MS;
     // Wrong credentials or a cluster that is down fail the backup too, whose message has the remedy.
     if (this.#hasSaved && !this.#hasWarned)
-      terminal.error(
+      output.warn(
         "(the backup schedule was not recorded, so no alert will fire if the next backup is missed: " +
           `${reasons.join(", ")})`,
       );

@@ -1,13 +1,13 @@
 import { rmSync } from "node:fs";
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { LogFollower } from "../../../src/cli/serve/log-follower.ts";
-import { LogHistory } from "../../../src/cli/serve/log-history.ts";
-import { LogSources } from "../../../src/cli/serve/log-sources.ts";
+import { LogFollower } from "../../../src/backup/schedule/log-follower.ts";
+import { LogHistory } from "../../../src/backup/schedule/log-history.ts";
+import { LogSources } from "../../../src/backup/schedule/log-sources.ts";
 import { BadResponse, type LogPage, NodeClient, NoResponse } from "../../../src/client/index.ts";
 import { realDisk } from "../../../src/store/disk.ts";
 import { LogWriter, listLogNames, listStretches } from "../../../src/store/index.ts";
-import { makeFolder } from "./schedule-kit.ts";
-import { backup, HOUR_MS, manifest, page } from "./schedule-samples.ts";
+import { makeFolder } from "../schedule-kit.ts";
+import { backup, HOUR_MS, manifest, page } from "../schedule-samples.ts";
 
 const ENTRIES = new Uint8Array([1]);
 
@@ -32,7 +32,7 @@ async function startFollower() {
   const follower = new LogFollower({
     folder,
     history,
-    terminal: { out: () => undefined, error: () => undefined, ask: async () => undefined },
+    output: { warn: () => undefined },
     sources: new LogSources(() => ({ url: ["a", "b"] })),
     writer: await LogWriter.open(folder),
     reserve: () => (world.isFull ? Promise.reject(new Error("full")) : Promise.resolve()),

@@ -2,47 +2,26 @@
 
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
-import { publishFile } from "../../backup/files/index.ts";
-import {
-  type CheckedBackup,
-  downloadBackup,
-  recordBackup,
-  testReplay,
-  testRestore,
-} from "../../backup/index.ts";
-import { formatTimeSpan } from "../../base/index.ts";
+import { type CommandFailure, commandFailure, shellWord, systemReason } from "../../base/index.ts";
 import { NodeClient } from "../../client/index.ts";
-import {
-  findBackupTime,
-  formatBackupName,
-  type LogWriter,
-  type StoredBackup,
-  type Stretch,
-} from "../../node/index.ts";
-import {
-  type BACKUP_OPTIONS,
-  type CommandFailure,
-  commandFailure,
-  EXIT,
-  explainingErrors,
-  type ParsedBy,
-  shellWord,
-  systemReason,
-  type Terminal,
-  toDownloadSource,
-} from "../shared/index.ts";
-import { printManifest } from "../storage/backup-output.ts";
-import { markSaved, readSavedAt } from "./backup-completion.ts";
-import type { Retention } from "./backup-pruning.ts";
-import { BackupReporter, raiseAlert } from "./backup-reports.ts";
-import { checkBackupSpace } from "./backup-space.ts";
-import { BackupTimer } from "./backup-timer.ts";
-import { BackupVolume } from "./backup-volume.ts";
+import { findBackupTime, formatBackupName } from "../../store/index.ts";
+import { type DownloadSource, downloadBackup } from "../download.ts";
+import { publishFile } from "../files/index.ts";
+import type { CommandOutput } from "../output.ts";
+import { pause } from "../pause.ts";
+import { RemoteCopy } from "../queues/remote-copy.ts";
+import { recordBackup } from "../records.ts";
+import { type CheckedBackup, testReplay, testRestore } from "../verification.ts";
+import { markSaved, readSavedAt } from "./completion.ts";
+import type { ScheduleDirectory } from "./directory.ts";
 import { LogFollower, STRANGER_REASONS, type Stranger } from "./log-follower.ts";
 import { LogHistory } from "./log-history.ts";
-import { LogSources } from "./log-sources.ts";
-import { pause } from "./pause.ts";
-import { RemoteCopy } from "./remote-copy.ts";
+import { type Connection, LogSources } from "./log-sources.ts";
+import type { Retention } from "./pruning.ts";
+import { BackupReporter, raiseAlert } from "./reports.ts";
+import { checkBackupSpace } from "./space.ts";
+import { BackupTimer } from "./timer.ts";
+import { BackupVolume } from "./volume.ts";
 
 /** How often the loops check whether their next step is due. */
 const CHECK_MS = 250;
@@ -51,19 +30,24 @@ const INSPECT_MS = 60_000;
 /** The self-test waits at most this long for the log's copy to reach the new backup. */
 const CATCH_UP_MS = 60_000;
 
-type Options = ParsedBy<typeof BACKUP_OPTIONS>;
-
-export interface ScheduleDirectory {
-  readonly folder: string;
-  readonly writer: LogWriter;
-  readonly backups: readonly StoredBackup[];
-  readonly stretches: readonly Stretch[];
+export interface ScheduleOutput extends CommandOutput {
+  onSaved(backup: CheckedBackup, file: string): void;
+  /** The self-test has passed. */
+  onReplayed(durationMs: number): void;
+  /** Runs `step`, and prints a `CommandFailure` or an error of the client instead of rejecting. */
+  explainFailure(step: () => Promise<void>): Promise<void>;
 }
 
 interface ScheduleOptions extends Retention {
-  /** Returns the command's options, with the current secret. */
-  readonly reload: () => Options;
-  readonly terminal: Terminal;
+  /** This and `downloadSource` are called for each use, because the schedule outlasts a rotation of the secret. */
+  readonly connection: () => Connection;
+  readonly downloadSource: () => DownloadSource;
+  /** `--then` */
+  readonly backupCommand: string | undefined;
+  readonly backupTimeoutMs: number;
+  /** `--then-log` */
+  readonly logCommand: string | undefined;
+  readonly output: ScheduleOutput;
   readonly stop: AbortController;
 }
 
@@ -81,7 +65,7 @@ export class BackupSchedule {
   #savedAt: number | undefined;
 
   constructor(options: ScheduleOptions, { folder, writer, backups, stretches }: ScheduleDirectory) {
-    const { reload, terminal, everyMs, keep } = options;
+    const { connection, output, everyMs, keep } = options;
     this.#options = options;
     this.#folder = folder;
     this.#stop = options.stop.signal;
@@ -89,24 +73,23 @@ export class BackupSchedule {
     const past = backups.filter(({ createdAt }) => createdAt <= Date.now());
     const history = new LogHistory(past.length > 0 ? past : backups, stretches.at(-1));
     this.#history = history;
-    const { postCommand: backupCommand, logCommand, timeout: backupTimeoutMs } = reload().values;
+    const { backupCommand, backupTimeoutMs, logCommand } = options;
     const copy = new RemoteCopy({
-      ...{ folder, backups, stretches, history, backupCommand, backupTimeoutMs, logCommand, terminal },
+      ...{ folder, backups, stretches, history, backupCommand, backupTimeoutMs, logCommand, output },
       stop: this.#stop,
     });
     this.#copy = copy;
     const isUnsent = copy.isUnsent.bind(copy);
-    this.#volume = new BackupVolume({ folder, history, terminal, everyMs, keep, isUnsent });
+    this.#volume = new BackupVolume({ folder, history, output, everyMs, keep, isUnsent });
     this.#follower = new LogFollower({
-      ...{ folder, terminal, history, writer },
-      sources: new LogSources(() => reload().values),
+      ...{ folder, output, history, writer },
+      sources: new LogSources(connection),
       reserve: (bytes) => this.#volume.reserveFrame(bytes),
       shippedUntil: () => copy.restorableUntil,
       onFinished: () => copy.logQueue?.wake(),
     });
     this.#reporter = new BackupReporter({
-      ...{ everyMs, copy, terminal },
-      connection: () => reload().values,
+      ...{ everyMs, copy, output, connection },
       follower: this.#follower,
       savedAt: () => history.backup && this.#savedAt,
     });
@@ -121,7 +104,7 @@ export class BackupSchedule {
   async run(): Promise<void> {
     const { backupQueue, logQueue } = this.#copy;
     if (logQueue !== undefined && backupQueue === undefined)
-      this.#options.terminal.error(
+      this.#options.output.warn(
         "Warning: a log cannot be restored without a backup, so the copy of --then-log raises an alert. Add --then.",
       );
     backupQueue?.wake();
@@ -145,7 +128,7 @@ export class BackupSchedule {
   }
 
   #nodes(): NodeClient[] {
-    const { url, token } = this.#options.reload().values;
+    const { url, token } = this.#options.connection();
     return url.map((node) => new NodeClient(node, { token }));
   }
 
@@ -157,11 +140,11 @@ export class BackupSchedule {
   }
 
   async #makeBackups(): Promise<void> {
-    const { terminal } = this.#options;
+    const { output } = this.#options;
     const waitMs = (): number => this.#timer.nextMs(this.#history.needsBackup) - performance.now();
     if (waitMs() > 0) {
       const next = new Date(Date.now() + waitMs()).toISOString().slice(0, 19);
-      terminal.error(`${this.#folder} has a recent backup. The next one is made at ${next}Z.`);
+      output.warn(`${this.#folder} has a recent backup. The next one is made at ${next}Z.`);
     }
     while (!this.#stop.aborted) {
       if (waitMs() > 0) await pause(Math.min(waitMs(), CHECK_MS), this.#stop);
@@ -171,14 +154,12 @@ export class BackupSchedule {
 
   /** Prints a failure of `step`, and returns undefined. A failing disk must not end the schedule. */
   async #attempt<T>(step: () => Promise<T>): Promise<T | undefined> {
-    const { reload, terminal } = this.#options;
     let result: T | undefined;
-    await explainingErrors(reload(), terminal, `back up the cluster to ${this.#folder}`, async () => {
+    await this.#options.output.explainFailure(async () => {
       result = await step().catch((error: unknown) => {
         if (!(error instanceof Error && ("syscall" in error || error.name === "BackupError"))) throw error;
         throw commandFailure(`${this.#folder} cannot be maintained.`, systemReason(error), "check its disk");
       });
-      return EXIT.done;
     });
     return result;
   }
@@ -204,8 +185,7 @@ export class BackupSchedule {
 
   /** Returns undefined if the schedule was stopped before the download was complete. */
   async #saveBackup(): Promise<{ readonly backup: CheckedBackup; readonly file: string } | undefined> {
-    const { reload, terminal } = this.#options;
-    const output = { warn: (message: string) => terminal.error(message) };
+    const { downloadSource, output } = this.#options;
     const follower = this.#follower;
     if (follower.stranger !== undefined) throw this.#refuse(follower.stranger);
     const file = join(this.#folder, formatBackupName(Date.now()));
@@ -215,12 +195,12 @@ export class BackupSchedule {
       await Promise.all(this.#nodes().map((node) => checkBackupSpace(node, this.#folder, this.#stop)));
       if (this.#stop.aborted) return undefined;
       const time = follower.source?.page.time;
-      const source = await downloadBackup(toDownloadSource(reload()), part, {
+      const source = await downloadBackup(downloadSource(), part, {
         output,
         stop: this.#stop,
       }).catch((error: unknown) => {
         if (!this.#stop.aborted) throw error;
-        terminal.error("The schedule was stopped during a backup. The unfinished backup is discarded.");
+        output.warn("The schedule was stopped during a backup. The unfinished backup is discarded.");
       });
       if (source === undefined) return undefined;
       const backup = await testRestore(part, this.#folder);
@@ -237,7 +217,7 @@ export class BackupSchedule {
       follower.recordBackupTime(time || findBackupTime(this.#folder, backup));
       this.#copy.backupQueue?.wake();
       this.#reporter.onBackupSaved();
-      printManifest(backup, file, { json: reload().values.json, terminal });
+      output.onSaved(backup, file);
       await recordBackup(source, backup, output);
       return { backup, file };
     } finally {
@@ -262,10 +242,7 @@ export class BackupSchedule {
       if (result !== "equal") return result === "uncovered";
       const selfTestMs = Math.ceil(performance.now() - beganMs);
       this.#reporter.onSelfTest({ selfTestMs, selfTestFailed: false });
-      if (!this.#options.reload().values.json)
-        this.#options.terminal.out(
-          `the previous backup and the log replay to the same digest in ${formatTimeSpan(selfTestMs)}`,
-        );
+      this.#options.output.onReplayed(selfTestMs);
       return true;
     } catch (error) {
       this.#reporter.onSelfTest({ selfTestFailed: true });

@@ -3,7 +3,7 @@
 import { hash } from "node:crypto";
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { syncFolder } from "../../backup/files/index.ts";
+import { syncFolder } from "../files/index.ts";
 
 interface StoredRecord<Content> {
   readonly content: Content;

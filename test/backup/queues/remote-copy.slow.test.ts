@@ -9,9 +9,9 @@ import { MetricsText, Prng } from "../../../src/base/index.ts";
 import { NodeClient } from "../../../src/client/index.ts";
 import { openSource } from "../../../src/store/index.ts";
 import { startTestNode, type TestNode } from "../../../src/testing/index.ts";
+import { type Ran, raftally } from "../../cli/terminal.ts";
 import { ownSeed, sized } from "../../support/cases.ts";
-import { type Ran, raftally } from "../terminal.ts";
-import { listFiles, makeFolder } from "./schedule-kit.ts";
+import { listFiles, makeFolder } from "../schedule-kit.ts";
 
 const MINUTE_MS = 60_000;
 /** The threshold of the alert RaftallyBackupLogBehind. */

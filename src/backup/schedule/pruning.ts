@@ -1,6 +1,6 @@
 /** Chooses the files that a backup schedule deletes. It never chooses a file of another cluster, or of the one before a restore. */
 
-import { backupOrigin, type LogFile, type Origin, relate, type StoredBackup } from "../../node/index.ts";
+import { backupOrigin, type LogFile, type Origin, relate, type StoredBackup } from "../../store/index.ts";
 
 export interface Inventory {
   /** Oldest first. */

@@ -10,10 +10,10 @@ import { EXECUTABLE } from "../../../chaos/index.ts";
 import { durationMs } from "../../../src/base/index.ts";
 import { operatorToken } from "../../../src/node/access/index.ts";
 import { readBackup } from "../../../src/store/index.ts";
+import { raftally } from "../../cli/terminal.ts";
 import { oldBackup } from "../../store/backup-source.ts";
 import { temporaryDirectory } from "../../store/real-log.ts";
 import { until } from "../../support/until.ts";
-import { raftally } from "../terminal.ts";
 
 const ends: (() => unknown)[] = [];
 afterEach(async () => {
