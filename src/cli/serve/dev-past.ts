@@ -1,9 +1,8 @@
 /** `raftally dev --from-backup`: fills the throwaway node with a past state, and stops its clock there. */
 
+import { restoreThrowaway, type Until } from "../../backup/index.ts";
 import { formatAddress } from "../../base/index.ts";
-import { restoreBackup, type Until } from "../../node/index.ts";
-import { nodeId, WEBHOOK_SETTINGS } from "../../node/service/index.ts";
-import { ACCESS_SETTING, TOKEN_SETTING } from "../../state-machine/index.ts";
+import { nodeId } from "../../node/service/index.ts";
 import { stopSharedClock } from "../../threads/index.ts";
 import {
   createSourceListener,
@@ -23,7 +22,7 @@ export async function restorePast(
   { data, id = "", clusterId = "", listenPeer, advertise = "" }: ServeValues,
   terminal: Terminal,
 ): Promise<number> {
-  const { point, stateTime } = await restoreBackup({
+  const { point, stateTime, clockTime } = await restoreThrowaway({
     ...source,
     listener: createSourceListener(terminal),
     directory: data,
@@ -31,16 +30,10 @@ export async function restorePast(
     id: nodeId(id),
     peer: formatAddress(listenPeer),
     api: advertise,
-    // Tokens that were revoked since would be valid again, and the webhooks' secrets are still in use.
-    withoutSettings: [ACCESS_SETTING, TOKEN_SETTING, WEBHOOK_SETTINGS],
-    isPaused: false,
-    isThrowaway: true,
   }).catch((error: Error) => {
     throw ["BackupError", "StorageFailure"].includes(error.name) ? new StartRefusal(error.message) : error;
   });
   if (point !== undefined) terminal.error(describePoint(point, stateTime));
-  // The point's time is exclusive. A state without any time has nothing that expires, and 0 would mean an unknown time.
-  const time = Math.max(stateTime, (point?.time ?? 0) - 1, 1);
-  stopSharedClock(time);
-  return time;
+  stopSharedClock(clockTime);
+  return clockTime;
 }

@@ -1,7 +1,7 @@
 /** The messages that `restore`, `export` and `dev` print while they read a schedule's directory. */
 
+import type { Point, SourceListener } from "../../backup/index.ts";
 import { countOf, printable } from "../../base/index.ts";
-import type { Point, SourceListener } from "../../node/index.ts";
 import type { Terminal } from "./terminal.ts";
 
 const PROGRESS_MS = 10_000;

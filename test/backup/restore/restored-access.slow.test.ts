@@ -2,19 +2,14 @@
 
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import {
-  accessOf,
-  encodePermissions,
-  narrowAccess,
-  type Permissions,
-} from "../../../src/node/access/index.ts";
+import { restoreCluster } from "../../../src/backup/index.ts";
+import { accessOf, encodePermissions, type Permissions } from "../../../src/node/access/index.ts";
 import { ACCESS_SETTING, type Operation } from "../../../src/state-machine/index.ts";
 import { withStateDatabase } from "../../../src/store/directory/new-cluster.ts";
-import { restoreBackup } from "../../../src/store/index.ts";
 import { readSettings } from "../../../src/store/state/sqlite-schema.ts";
-import { SELF } from "../backup-source.ts";
-import { newDirectory } from "../sparse-node.ts";
-import { ArchivedNode } from "./archived-node.ts";
+import { ArchivedNode } from "../../store/archive/archived-node.ts";
+import { SELF } from "../../store/backup-source.ts";
+import { newDirectory } from "../../store/sparse-node.ts";
 
 const READ_ALL = { read: [""] };
 const READ_A = { read: ["a"] };
@@ -35,7 +30,7 @@ async function startAtPoint(anyone: Permissions | undefined): Promise<ArchivedNo
 
 async function restoreAccess({ folder: file }: ArchivedNode): Promise<Permissions | undefined> {
   const directory = newDirectory();
-  await restoreBackup({ ...SELF, file, until: { time: 300 }, directory, clusterId: "c3", narrowAccess });
+  await restoreCluster({ ...SELF, file, until: { time: 300 }, directory, clusterId: "c3" });
   const rows = withStateDatabase(join(directory, "state.db"), readSettings);
   return accessOf(new Map(rows.map(({ name, value }) => [name, value]))).anyone;
 }

@@ -1,6 +1,5 @@
 /** Finds the erasures, the revocations of tokens and the changes of anonymous access that follow a point in the past. */
 
-import { rmSync } from "node:fs";
 import type { Entry } from "../../raft/index.ts";
 import {
   ACCESS_SETTING,
@@ -12,14 +11,19 @@ import {
   settingTooLong,
   TOKEN_SETTING,
 } from "../../state-machine/index.ts";
-import type { Disk } from "../disk.ts";
-import { BackupError } from "../errors.ts";
-import { extractBackup } from "../snapshots/backup-read.ts";
-import { openToRead, readSettings } from "../state/sqlite-schema.ts";
-import { readFrames, type StoredBackup, type Stretch } from "./listing.ts";
-import { decodeEntries } from "./log-format.ts";
-import { backupOrigin, type Origin, relate } from "./origin.ts";
-import type { Archive, Point } from "./point.ts";
+import {
+  BackupError,
+  backupOrigin,
+  decodeEntries,
+  type Origin,
+  readFrames,
+  relate,
+  type SourceListener,
+  type StoredBackup,
+  type StoredSettings,
+  type Stretch,
+  type UnpackedPoint,
+} from "../../store/index.ts";
 
 export interface LaterChanges {
   /** The erased subjects, escaped. */
@@ -31,14 +35,6 @@ export interface LaterChanges {
    * A cluster is omitted if neither a later entry nor a later backup has its value.
    */
   readonly access: readonly (string | undefined)[];
-}
-
-interface SearchOptions {
-  readonly disk: Disk;
-  /** A backup is damaged, so an earlier one is tried. */
-  readonly onDamaged: (error: BackupError) => void;
-  /** Called after each of the `total` log files. */
-  readonly onFile: (done: number, total: number) => void;
 }
 
 /** The value that `ACCESS_SETTING` had in a cluster after the entry at `index`. */
@@ -54,19 +50,19 @@ interface Findings {
   readonly access: KnownAccess[];
 }
 
-/** @param state - the point's state.db. Later backups are unpacked beside it. */
+/** Reads the whole log after the point, and unpacks at most one undamaged backup for each cluster. */
 export async function findLaterChanges(
-  archive: Archive,
-  { stretch, index }: Point,
-  state: string,
-  options: SearchOptions,
+  unpacked: UnpackedPoint,
+  listener: SourceListener | undefined,
 ): Promise<LaterChanges> {
+  const { archive } = unpacked;
+  const { stretch, index } = unpacked.point;
   if (stretch === undefined) return { subjects: [], tokens: [], access: [] };
   const later = archive.stretches
     .slice(archive.stretches.indexOf(stretch) + 1)
     .filter(({ start }) => relate(start, stretch.start) !== "unrelated");
   const found: Findings = { subjects: new Set(), tokens: new Set(), access: [] };
-  for (const [entry, origin] of readLaterEntries(stretch, index, later, options.onFile))
+  for (const [entry, origin] of readLaterEntries(stretch, index, later, listener))
     searchEntry(entry, origin, found);
   // No log file has a change from a gap, or from after the log's end, but a later backup shows its effect.
   for (const origin of listClusters([stretch, ...later])) {
@@ -76,11 +72,12 @@ export async function findLaterChanges(
         relate(backupOrigin(manifest), origin) === "same" &&
         !(isOwn && manifest.meta.index <= stretch.end.index),
     );
-    const newest = await readNewestBackup(backups, state, options);
+    const newest = await readNewestBackup(backups, unpacked, listener);
     if (newest === undefined) continue;
     found.access.push({ origin, index: newest.index, value: newest.settings.get(ACCESS_SETTING) });
     // A cluster that was restored to an earlier point lacks tokens that nobody has revoked.
-    if (isOwn) for (const name of listMissingTokens(state, newest.settings)) found.tokens.add(name);
+    if (isOwn)
+      for (const name of listMissingTokens(unpacked.settings, newest.settings)) found.tokens.add(name);
   }
   return { subjects: [...found.subjects], tokens: [...found.tokens], access: listLastValues(found.access) };
 }
@@ -102,7 +99,7 @@ function* readLaterEntries(
   own: Stretch,
   index: number,
   later: readonly Stretch[],
-  onFile: SearchOptions["onFile"],
+  listener: SourceListener | undefined,
 ): Generator<readonly [Entry, Origin], void, void> {
   const rest = own.files.filter(({ end }) => end.index > index);
   const files = [...rest, ...later.flatMap((stretch) => stretch.files)];
@@ -110,7 +107,7 @@ function* readLaterEntries(
     for (const frame of readFrames(file, file.start.index))
       for (const entry of decodeEntries(frame))
         if (at >= rest.length || entry.index > index) yield [entry, file.start];
-    onFile(at + 1, files.length);
+    listener?.onProgress("search", at + 1, files.length);
   }
 }
 
@@ -140,14 +137,9 @@ function searchEntry(entry: Entry, origin: Origin, found: Findings): void {
   }
 }
 
-function loadSettings(state: string): Map<string, string> {
-  using database = openToRead(state);
-  return new Map(readSettings(database).map(({ name, value }) => [name, value]));
-}
-
 /** A token never changes, so another value is a new token with the old name. */
-function listMissingTokens(state: string, later: ReadonlyMap<string, string>): string[] {
-  return [...loadSettings(state)]
+function listMissingTokens(own: ReadonlyMap<string, string>, later: ReadonlyMap<string, string>): string[] {
+  return [...own]
     .filter(([name, value]) => name.startsWith(TOKEN_SETTING) && later.get(name) !== value)
     .map(([name]) => name.slice(TOKEN_SETTING.length));
 }
@@ -155,20 +147,15 @@ function listMissingTokens(state: string, later: ReadonlyMap<string, string>): s
 /** Returns undefined if all of the backups are damaged. */
 async function readNewestBackup(
   backups: readonly StoredBackup[],
-  state: string,
-  { disk, onDamaged }: SearchOptions,
-): Promise<{ readonly index: number; readonly settings: ReadonlyMap<string, string> } | undefined> {
-  // The next restore removes a file of this name after a crash.
-  const scratch = `${state}.new`;
+  unpacked: UnpackedPoint,
+  listener: SourceListener | undefined,
+): Promise<StoredSettings | undefined> {
   for (const { path } of backups.toReversed()) {
     try {
-      const { meta } = await extractBackup(path, scratch, disk);
-      return { index: meta.index, settings: loadSettings(scratch) };
+      return await unpacked.readBackupSettings(path);
     } catch (error) {
       if (!(error instanceof BackupError) || error.code === "noRoom") throw error;
-      onDamaged(error);
-    } finally {
-      rmSync(scratch, { force: true });
+      listener?.onDamaged(error);
     }
   }
   return undefined;
