@@ -44,8 +44,8 @@ function listAllowedByAll(settings: readonly Permissions[]): typeof REQUESTS {
 }
 
 describe("narrowing the access of anonymous clients", () => {
-  it("allows exactly the requests that all settings allow, and keeps a setting that loses nothing", () => {
-    fc.assert(
+  it("allows exactly the requests that all settings allow, and keeps a setting that loses nothing", async () => {
+    await fc.assert(
       fc.property(permissions, fc.array(permissions, { minLength: 1, maxLength: 2 }), (own, later) => {
         const text = encodePermissions(own);
         const narrowed = later.map(encodePermissions).reduce<string | undefined>(narrowAccess, text) ?? "";
