@@ -77,7 +77,7 @@ Options:
                    are missing (needs root), without starting their services. With micromamba,
                    also install Redis 8 from conda-forge, which has WAITAOF.
   --main           Measure only the main rows: 100,000 random keys on Raftally and Redis,
-                   limits, scripts, and the CPU time of the state machine.
+                   and limits.
   --only NAME      Measure only this system or workload, such as etcd or raftally/hot-key.
                    Repeat the option, or separate names with commas.
   --list           List the systems and workloads, and show which systems are installed.

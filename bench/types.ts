@@ -17,15 +17,11 @@ export type FigureName =
   | "p999"
   | "max"
   | "cpu"
-  | "applyCost"
-  | "flushCost"
   | "loopDelay"
   | "stall"
   | "ready"
   | "memoryIdle"
   | "memoryLoaded"
-  | "disk"
-  | "diskMost"
   | "loopDelayFollowers"
   | "loopBusy"
   | "loopCost"
@@ -57,16 +53,6 @@ export const FIGURES: Readonly<Record<FigureName, FigureInfo>> = {
   p999: { unit: "ms", better: "lower", about: "999 of 1,000 operations took no longer" },
   max: { unit: "ms", better: "lower", about: "no operation took longer" },
   cpu: { unit: "cores", better: "neither", about: "what the generator of the load itself used" },
-  applyCost: {
-    unit: "µs",
-    better: "lower",
-    about: "CPU to decode and apply an increment and pack its outcome",
-  },
-  flushCost: {
-    unit: "µs",
-    better: "lower",
-    about: "CPU to flush the changed rows to SQLite, for an increment",
-  },
   loopDelay: {
     unit: "ms",
     better: "lower",
@@ -76,12 +62,6 @@ export const FIGURES: Readonly<Record<FigureName, FigureInfo>> = {
   ready: { unit: "ms", better: "lower", about: "from the start of the process until it is ready" },
   memoryIdle: { unit: "MB", better: "lower", about: "resident memory of a node that has done nothing yet" },
   memoryLoaded: { unit: "MB", better: "lower", about: "resident memory of a node after its load" },
-  disk: { unit: "MB", better: "lower", about: "what the data directory of a node occupies" },
-  diskMost: {
-    unit: "MB",
-    better: "lower",
-    about: "the most that the data directory of a node occupied meanwhile",
-  },
   loopDelayFollowers: { unit: "ms", better: "lower", about: "the same on the follower that was later" },
   loopBusy: {
     unit: "cores",

@@ -6,7 +6,7 @@ import { freePorts } from "../../chaos/index.ts";
 import type { PolicySettings } from "../../src/client/index.ts";
 import {
   type PostgresCluster,
-  postgres,
+  probePostgres,
   query,
   startPostgresCluster,
   stopPostgresCluster,
@@ -242,8 +242,8 @@ export function postgresApplication(subjects: number): Contender {
     id: "postgres-app",
     name: "PostgreSQL through node-postgres",
     about: `a Node.js application, a primary and two standbys of which either confirms a commit, ${subjects.toLocaleString("en")} random subjects`,
-    packages: postgres.packages,
-    probe: postgres.probe,
+    packages: ["postgresql"],
+    probe: probePostgres,
     fullOnly: true,
     start: startPostgresCluster,
     stop: stopPostgresCluster,

@@ -28,7 +28,7 @@ export const KINDS = {
 export type IncrementKind = keyof typeof KINDS;
 
 /** The first kinds keep old payload formats, so that old commits can apply them. */
-export const FORMATS = {
+const FORMATS = {
   plain: 2,
   "limit-ttl": 2,
   keyed: 2,

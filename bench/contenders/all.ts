@@ -6,17 +6,14 @@ import {
   raftallyApplication,
   redisApplication,
 } from "../application/rows.ts";
-import { applyCost } from "../apply/apply-cost.ts";
 import { limiterRows } from "../rows/limiter.ts";
-import { beyondCache, mainRows, scriptRows } from "../rows/main.ts";
+import { mainRows } from "../rows/main.ts";
 import { ROW_CONTENDERS } from "../rows/rows.ts";
-import { scanRows } from "../rows/scans.ts";
 import { seriesName } from "../selection.ts";
 import type { Contender } from "../types.ts";
 import { etcd } from "./etcd.ts";
-import { postgres } from "./postgres.ts";
 import { raftally } from "./raftally.ts";
-import { redis, redisAlone, redisDurable, redisMain } from "./redis.ts";
+import { redisDurable, redisMain } from "./redis.ts";
 
 const MAIN_KEYS = 100_000;
 /** Few enough that the warm-up gives nearly each subject its counter. */
@@ -26,9 +23,7 @@ const MAIN: readonly Contender[] = [
   redisMain(MAIN_KEYS),
   redisDurable(MAIN_KEYS),
   mainRows(MAIN_KEYS),
-  applyCost(MAIN_KEYS),
   limiterRows(MAIN_KEYS),
-  scriptRows(MAIN_KEYS),
 ];
 
 /** The series that `--main` selects. */
@@ -44,12 +39,5 @@ export const CONTENDERS: readonly Contender[] = [
   postgresApplication(APPLICATION_SUBJECTS),
   raftally,
   etcd,
-  postgres,
-  redis,
-  redisAlone,
   ...ROW_CONTENDERS,
-  beyondCache("raftally-1m", 1_000_000, 16),
-  beyondCache("raftally-10m", 10_000_000),
-  scanRows("scans-1m", 1_000_000),
-  scanRows("scans-10m", 10_000_000),
 ];

@@ -1,30 +1,16 @@
-/** Starts PostgreSQL, and measures one node with its own pgbench. */
+/** Starts PostgreSQL with two standbys. */
 
 import { existsSync } from "node:fs";
-import { chown, mkdir, readdir, writeFile } from "node:fs/promises";
+import { chown, mkdir, readdir } from "node:fs/promises";
 import { delimiter, join } from "node:path";
 import { freePorts } from "../../chaos/index.ts";
 import { Child, type ChildOptions, output, versionOf } from "../child.ts";
-import {
-  type Availability,
-  type Contender,
-  contender,
-  type Sample,
-  type StartContext,
-  type Timing,
-} from "../types.ts";
+import type { Availability, StartContext } from "../types.ts";
 
 const CONNECTIONS = 64;
-const KEYS = 1_000;
 /** Debian keeps the programs of each version here, outside the search path. */
 const DEBIAN = "/usr/lib/postgresql";
 const USER = "postgres";
-
-/** pgbench takes whole seconds, and spends some of them on connecting. */
-const SECONDS_MIN = 2;
-const SCHEMA = "CREATE TABLE IF NOT EXISTS counters (key text PRIMARY KEY, value bigint NOT NULL)";
-const UPSERT =
-  "INSERT INTO counters VALUES ('key:' || :key, 1) ON CONFLICT (key) DO UPDATE SET value = counters.value + 1 RETURNING value;";
 
 export interface Postgres {
   readonly child: Child;
@@ -43,7 +29,7 @@ async function programsOf(): Promise<string | undefined> {
     .map((version) => join(DEBIAN, version, "bin"));
   const path = (process.env["PATH"] ?? "").split(delimiter);
   return [...debian, ...path].find(
-    (directory) => existsSync(join(directory, "postgres")) && existsSync(join(directory, "pgbench")),
+    (directory) => existsSync(join(directory, "postgres")) && existsSync(join(directory, "psql")),
   );
 }
 
@@ -54,7 +40,7 @@ async function unprivileged(): Promise<ChildOptions> {
   return { uid: await number("-u"), gid: await number("-g") };
 }
 
-async function probe(): Promise<Availability> {
+export async function probePostgres(): Promise<Availability> {
   const programs = await programsOf();
   const version =
     programs === undefined ? undefined : await versionOf(join(programs, "postgres"), "--version");
@@ -170,85 +156,3 @@ export async function query(postgres: Postgres, sql: string): Promise<string> {
   const args = [...psqlArgs(postgres), "-c", sql];
   return (await output(join(postgres.programs, "psql"), args, postgres.as)).trim();
 }
-
-/** The summary that pgbench prints. */
-export interface Bench {
-  readonly transactions: number;
-  /** Transactions a second, without the time for connecting. */
-  readonly rate: number;
-}
-
-/** @throws {Error} if pgbench did not finish, or transactions failed */
-export function benchIn(printed: string): Bench {
-  const transactions = /number of transactions actually processed: (\d+)/.exec(printed)?.[1];
-  const failed = /number of failed transactions: (\d+)/.exec(printed)?.[1] ?? "0";
-  const rate =
-    /^tps = ([\d.]+) \((?:without initial connection time|excluding connections establishing)\)/m.exec(
-      printed,
-    )?.[1];
-  if (transactions === undefined || rate === undefined || failed !== "0") {
-    throw new Error(`pgbench did not end as it should: ${printed.trim()}`);
-  }
-  return { transactions: Number(transactions), rate: Number(rate) };
-}
-
-async function bench(
-  postgres: Postgres,
-  script: string,
-  seconds: number,
-  signal: AbortSignal,
-): Promise<Bench> {
-  const load = ["-n", "-M", "prepared", "-c", String(CONNECTIONS), "-j", "1", "-f", script];
-  const time = ["-T", String(Math.max(SECONDS_MIN, Math.round(seconds)))];
-  const args = [...way(postgres), ...load, ...time, USER];
-  return benchIn(await output(join(postgres.programs, "pgbench"), args, { ...postgres.as, signal }));
-}
-
-async function upserts(postgres: Postgres, keys: number, timing: Timing): Promise<Sample> {
-  const script = join(postgres.directory, `upserts-${keys}.sql`);
-  await writeFile(script, `\\set key random(1, ${keys})\n${UPSERT}\n`);
-  await query(postgres, `${SCHEMA}; TRUNCATE counters`);
-  const { signal } = timing;
-  const warm =
-    timing.warmupSeconds < 1
-      ? { transactions: 0 }
-      : await bench(postgres, script, timing.warmupSeconds, signal);
-  const { transactions, rate } = await bench(postgres, script, timing.seconds, signal);
-  return {
-    figures: { rate },
-    check: {
-      about: "the sum of the rows",
-      acknowledged: BigInt(warm.transactions + transactions),
-      found: BigInt(await query(postgres, "SELECT coalesce(sum(value), 0) FROM counters")),
-      // It waits for running transactions.
-      underway: 0,
-    },
-  };
-}
-
-export const postgres: Contender = contender<Postgres>({
-  id: "postgres",
-  name: "PostgreSQL",
-  about: "one node, synchronous commit, everything at its default; asked by pgbench, prepared, over TCP",
-  packages: ["postgresql"],
-  probe,
-  start: startPostgres,
-  // SIGINT is the fast shutdown; with SIGTERM it would wait for clients that are gone.
-  stop: ({ child }) => child.stop("SIGINT"),
-  workloads: [
-    {
-      id: "hot-row",
-      about: "upsert of one row",
-      connections: CONNECTIONS,
-      keys: 1,
-      run: (system, timing) => upserts(system, 1, timing),
-    },
-    {
-      id: "rows-1000",
-      about: "upsert of 1,000 rows",
-      connections: CONNECTIONS,
-      keys: KEYS,
-      run: (system, timing) => upserts(system, KEYS, timing),
-    },
-  ],
-});

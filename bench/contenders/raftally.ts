@@ -26,8 +26,8 @@ import { combiningLoad } from "./raftally-combining.ts";
 
 const NODES = 3;
 export const CONNECTIONS = 64;
-export const KEYS = 1_000;
-export const BATCH_KEYS = 100;
+const KEYS = 1_000;
+const BATCH_KEYS = 100;
 const BATCH_OPERATIONS = 1_000;
 /** The value of the counter that is read. */
 const READ_VALUE = 1n;
@@ -104,7 +104,7 @@ async function reads(raftally: Raftally, where: "leader" | "everywhere", timing:
 }
 
 /** Increments counters in batches of 1,000 at the leader, and compares the sum. */
-export async function batches(raftally: Raftally, timing: Timing): Promise<Sample> {
+async function batches(raftally: Raftally, timing: Timing): Promise<Sample> {
   const prefix = freshPrefix("batch");
   const operations = Array.from({ length: BATCH_OPERATIONS }, (_, at) => ({
     key: `${prefix}${at % BATCH_KEYS}`,

@@ -1,6 +1,6 @@
 /**
  * Redis with two replicas and `appendfsync always`. By itself, the primary acknowledges a write that only its own disk has.
- * After `WAIT 1` a replica has the write in memory, and after `WAITAOF 1 1` on its disk, like a majority of Raftally.
+ * After `WAITAOF 1 1` a replica has it on its disk too, like a majority of Raftally.
  */
 
 import { existsSync } from "node:fs";
@@ -23,9 +23,7 @@ import {
   type WorkloadOf,
 } from "../types.ts";
 
-const CONNECTIONS = 64;
 const REPLICAS = 2;
-const WAIT = { words: ["WAIT", "1", "0"], lines: 1 };
 const WAITAOF = { words: ["WAITAOF", "1", "1", "0"], lines: 3 };
 
 /** Prefers the Redis that `--install` gets from conda-forge, because that of Debian 12 has no `WAITAOF`. */
@@ -120,8 +118,6 @@ async function increments({ port }: Redis, work: Work, timing: Timing): Promise<
 
 type Work = Omit<RespWork, "command">;
 
-const ONE: Work = { keys: 1, connections: CONNECTIONS, pipeline: 1 };
-
 function workload(id: string, about: string, work: Work): WorkloadOf<Redis> {
   return {
     id,
@@ -190,28 +186,3 @@ export function redisMain(keys: number): Contender {
     workloads: mainWorkloads(keys, "synced by the primary alone"),
   });
 }
-
-export const redis: Contender = contender<Redis>({
-  ...REDIS_COMMON,
-  id: "redis",
-  name: "Redis",
-  about: "a primary and two replicas, appendfsync always on each; replicas follow asynchronously",
-  start: (context) => startRedis(context, REPLICAS),
-  workloads: [
-    workload("incr", "INCR of one key, acknowledged by the primary alone", ONE),
-    workload("incr-wait", "INCR of one key and WAIT 1: a replica has it in memory", {
-      ...ONE,
-      barrier: WAIT,
-    }),
-  ],
-});
-
-export const redisAlone: Contender = contender<Redis>({
-  ...REDIS_COMMON,
-  id: "redis-alone",
-  fullOnly: true,
-  name: "Redis alone",
-  about: "one node without replicas, appendfsync always",
-  start: (context) => startRedis(context, 0),
-  workloads: [workload("incr", "INCR of one key", ONE)],
-});

@@ -15,19 +15,15 @@ import {
   DEADLINE,
   type Fill,
   fillCounters,
-  fillCustomers,
   fillDropping,
   fillHolds,
-  fillJobs,
-  fillLogins,
   fillOnce,
   fillPlans,
   fillProbe,
   fillQuotas,
 } from "./rows.ts";
 
-export type DataSet =
-  "counters" | "holds" | "plans" | "once" | "quotas" | "dropped" | "customers" | "logins" | "jobs" | "all";
+export type DataSet = "counters" | "holds" | "plans" | "once" | "quotas" | "dropped" | "all";
 
 const CONTENTS: Readonly<Record<DataSet, readonly Fill[]>> = {
   counters: [fillCounters],
@@ -36,9 +32,6 @@ const CONTENTS: Readonly<Record<DataSet, readonly Fill[]>> = {
   once: [fillOnce],
   quotas: [fillQuotas],
   dropped: [fillDropping],
-  customers: [fillQuotas, fillCustomers],
-  logins: [fillLogins],
-  jobs: [fillJobs],
   all: [fillQuotas, fillCounters, fillHolds, fillPlans, fillOnce],
 };
 

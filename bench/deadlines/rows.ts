@@ -12,8 +12,6 @@ export const HOLD_PREFIX = "stock:";
 export const OLD_PLAN = "trial";
 /** The number of counters that share the holds, or the `once` IDs. */
 export const SHARED_COUNTERS = 100;
-/** The most limits in one check. */
-const LIMITS_MAX = 16;
 const AMPLE = 1_000_000_000;
 
 /** @param url the leader's URL */
@@ -115,80 +113,10 @@ export const fillDropping: Fill = async (url, scale) => {
   await new RaftallyClient({ urls: [url] }).policies.applyExpiry("tokens");
 };
 
-/** Gives each customer ten notices. */
-async function fillAlerts(url: string, customers: number): Promise<void> {
-  const notifyAt = Array.from({ length: 10 }, (_, at) => 10 * (at + 1));
-  await send("PUT", `${url}/v1/policies/alerts`, { max: 100, per: "month", notifyAt });
-  await recordEvents(url, customers, (row) => ({ policy: "alerts", subject: `customer-${row}`, by: 100 }));
-}
-
-/** Adds to {@link fillQuotas} ten notices for each of its first 10,000 customers, and the subjects `ordinary` and `large`. */
-export const fillCustomers: Fill = async (url, scale) => {
-  await fillAlerts(url, 10_000 * scale);
-  await recordEvents(url, 1_000_000 * scale, (row) => ({ subject: "large", label: `model-${row % 5}` }));
-  const subject = "ordinary";
-  await send("PUT", `${url}/v1/plans/pro`, { limits: { alerts: { max: 80 } } });
-  await send("PATCH", `${url}/v1/subjects/${subject}`, { plan: "pro" });
-  await send("PUT", `${url}/v1/policies/alerts/subjects/${subject}/grants/welcome`, { amount: 5 });
-  await send("POST", `${url}/v1/limit`, { policy: CHECK_POLICY, subject });
-  const at = (row: number): Date => new Date(Date.UTC(2030, -(row % 12), 15));
-  await recordEvents(url, 1_000, (row) => ({
-    policy: "alerts",
-    subject,
-    label: `model-${row % 5}`,
-    at: at(row),
-  }));
-};
-
 export const fillPlans: Fill = async (url, scale) => {
   await send("PUT", `${url}/v1/policies/exports`, { max: 1, per: "month" });
   await send("PUT", `${url}/v1/plans/${OLD_PLAN}`, { limits: { exports: { max: 1_000 } } });
   await send("PUT", `${url}/v1/plans/free`, { limits: { exports: { max: 10 } } });
   const change = { plan: OLD_PLAN, next: { plan: "free", from: new Date(DEADLINE) } };
   await inParallel(100_000 * scale, 128, (row) => send("PATCH", `${url}/v1/subjects/team-${row}`, change));
-};
-
-/** `blockFor` blocks `blocks` of the subjects of a sliding window, and an override `overrides` others. Both are spread evenly. */
-async function fillBlocks(url: string, subjects: number, blocks: number, overrides: number): Promise<void> {
-  const policy = `${url}/v1/policies/logins`;
-  await send("PUT", policy, { max: 1, window: "7d", algorithm: "sliding", blockFor: "7d" });
-  const name = (at: number, count: number, offset = 0): string =>
-    `user-${at * Math.round(subjects / count) + offset}`;
-  const check = (count: number): Promise<void> =>
-    inParallel(count / LIMITS_MAX, 32, (call) => {
-      const first = call * LIMITS_MAX;
-      const limits = Array.from({ length: Math.min(LIMITS_MAX, count - first) }, (_, at) => ({
-        policy: "logins",
-        subject: name(first + at, count),
-      }));
-      return send("POST", `${url}/v1/limit`, { limits });
-    });
-  await check(subjects);
-  await check(blocks);
-  await inParallel(overrides, 32, (at) =>
-    send("PUT", `${policy}/subjects/${name(at, overrides, 1)}`, { max: 0 }),
-  );
-}
-
-export const fillLogins: Fill = (url, scale) =>
-  fillBlocks(url, 1_000_000 * scale, 10_000 * scale, 1_000 * scale);
-
-/** The sizes of {@link fillJobs} at scale 1. `notified` of the customers with an invoice have notices. */
-export const JOB_ROWS = { invoices: 40_000, notified: 10_000, blocks: 10_000, overrides: 1_000 } as const;
-
-/** Customers with a closed and a running month, and a policy that blocks over half of its subjects. */
-export const fillJobs: Fill = async (url, scale) => {
-  const scaled = (count: number): number => Math.round(count * scale);
-  const policy = { max: AMPLE, per: "month" };
-  await send("PUT", `${url}/v1/policies/tokens`, policy);
-  for (const at of ["2029-12-15T00:00:00Z", undefined])
-    await recordEvents(url, scaled(JOB_ROWS.invoices), (row) => ({
-      subject: `customer-${row}`,
-      event: `event-${row}-${at ?? "now"}`,
-      at,
-    }));
-  await send("PUT", `${url}/v1/policies/tokens`, { ...policy, lateEvents: "1d" });
-  await fillAlerts(url, scaled(JOB_ROWS.notified));
-  const blocks = scaled(JOB_ROWS.blocks);
-  await fillBlocks(url, 2 * blocks, blocks, scaled(JOB_ROWS.overrides));
 };

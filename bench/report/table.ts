@@ -85,8 +85,6 @@ const RATIO_FIGURES: readonly FigureName[] = [
   "clusterCost",
   "ready",
   "memoryLoaded",
-  "applyCost",
-  "flushCost",
 ];
 
 /**

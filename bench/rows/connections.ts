@@ -5,16 +5,8 @@
 
 import { increments, openSessions, probeRaftally } from "../contenders/raftally.ts";
 import { type Raftally, startRaftally } from "../contenders/raftally-cluster.ts";
-import {
-  type Availability,
-  type Contender,
-  contender,
-  type StartContext,
-  type WorkloadOf,
-  type World,
-} from "../types.ts";
+import { type Availability, type Contender, contender, type WorkloadOf, type World } from "../types.ts";
 import { withCosts } from "./costs.ts";
-import { fastOnly } from "./nodes.ts";
 
 const CALLERS: readonly number[] = [1, 8, 64, 256, 1_024];
 
@@ -50,27 +42,13 @@ function sessions(connections: number): WorkloadOf<Raftally> {
   };
 }
 
-const COMMON = {
-  packages: [],
-  start: (context: StartContext) => startRaftally(context, 3),
-  stop: ({ cluster }: Raftally) => cluster.stop(),
-};
-
 export const SLOW_WORLD: Contender = contender<Raftally>({
-  ...COMMON,
   id: "raftally-slow",
   name: "Raftally where disks or networks are slow",
   about: "three nodes; how batching makes up for it",
+  packages: [],
   probe: slowOnly,
+  start: (context) => startRaftally(context, 3),
+  stop: ({ cluster }) => cluster.stop(),
   workloads: [...CALLERS.map(hotKey), ...CALLERS.map(sessions)],
-});
-
-export const MORE_CALLERS: Contender = contender<Raftally>({
-  ...COMMON,
-  id: "raftally-callers",
-  name: "Raftally with more and more callers",
-  about: "three nodes; what an increment costs",
-  fullOnly: true,
-  probe: fastOnly,
-  workloads: CALLERS.map(hotKey),
 });

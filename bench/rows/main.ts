@@ -1,10 +1,9 @@
-/** The main rows: what real programs do, over 100,000 random keys. And the same over more keys than the cache holds. */
+/** The main rows: what real programs do, over 100,000 random keys. */
 
 import { CONNECTIONS, increments, probeRaftally } from "../contenders/raftally.ts";
 import { startRaftally } from "../contenders/raftally-cluster.ts";
 import { PIPELINE, REDIS_CONNECTIONS } from "../load/resp-load.ts";
 import { type Contender, contender, type WorkloadOf } from "../types.ts";
-import { fastOnly } from "./nodes.ts";
 import { RandomKeys } from "./random-keys.ts";
 
 const NODES = 3;
@@ -92,36 +91,6 @@ function mainWorkloads(keys: number): readonly WorkloadOf<RandomKeys>[] {
   ];
 }
 
-/** `INCR` and a limiter script. They have a cluster of their own, so that the Lua thread is not in the main rows' memory. */
-export function scriptRows(keys: number): Contender {
-  const redis = { connections: REDIS_CONNECTIONS, keys, seconds: FLUSH_SECONDS };
-  return contender<RandomKeys>({
-    id: "raftally-scripts",
-    name: "Raftally, Lua scripts",
-    about: `three nodes with their defaults, ${keys.toLocaleString("en")} keys; a fixed-window limiter script with INCR and PTTL`,
-    packages: ["redis-tools", "gcc"],
-    probe: probeRaftally,
-    start: async (context) => new RandomKeys(await startRaftally(context, NODES), keys),
-    stop: ({ raftally }) => raftally.cluster.stop(),
-    workloads: [
-      ...mainWorkloads(keys).filter(({ id }) => id === "incr"),
-      {
-        ...redis,
-        id: "random-keys",
-        about: "EVALSHA of the limiter for random keys, one at a time",
-        run: (system, timing) => system.script("random", timing),
-      },
-      {
-        ...redis,
-        id: "hot-key",
-        keys: 1,
-        about: "EVALSHA of the limiter for one key, one at a time",
-        run: (system, timing) => system.script("one", timing),
-      },
-    ],
-  });
-}
-
 /** Three nodes with their defaults. @param keys a multiple of 1,000 */
 export function mainRows(keys: number): Contender {
   return contender<RandomKeys>({
@@ -133,29 +102,5 @@ export function mainRows(keys: number): Contender {
     start: async (context) => new RandomKeys(await startRaftally(context, NODES), keys),
     stop: ({ raftally }) => raftally.cluster.stop(),
     workloads: mainWorkloads(keys),
-  });
-}
-
-/**
- * Three nodes whose cache is too small for their counters.
- * @param keys a multiple of 1,000
- * @param cacheMb by default the nodes choose the size, from their memory limit.
- */
-export function beyondCache(id: string, keys: number, cacheMb?: number): Contender {
-  const launch = cacheMb === undefined ? {} : { env: { RAFTALLY_CACHE_MB: String(cacheMb) } };
-  const cache = cacheMb === undefined ? "the default cache" : `a cache of ${cacheMb} MB each`;
-  const counters = `${keys.toLocaleString("en")} counters`;
-  return contender<RandomKeys>({
-    id,
-    name: `Raftally, ${counters}`,
-    about: `three nodes with ${cache}, random increments over all ${counters}`,
-    packages: ["redis-tools", "gcc"],
-    rounds: 1,
-    fullOnly: true,
-    probe: fastOnly,
-    start: async (context) =>
-      new RandomKeys(await startRaftally(context, NODES, { launch: () => launch }), keys),
-    stop: ({ raftally }) => raftally.cluster.stop(),
-    workloads: mainWorkloads(keys).filter((one) => ["incr-pipelined", "plain", "restart"].includes(one.id)),
   });
 }

@@ -1,4 +1,4 @@
-/** Starts and stops nodes, and measures how long that takes. */
+/** Starts nodes, and measures how long that takes. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProcessCluster } from "../../chaos/index.ts";
@@ -46,11 +46,4 @@ async function readyAtMs(cluster: ProcessCluster, id: string, signal: AbortSigna
     await sleep(ASK_MS);
   }
   throw new Error(`${id} was not ready within ${READY_MS} ms`);
-}
-
-/** Stops every node without losing data: with SIGTERM, or with SIGKILL all at once. */
-export async function stopAll(cluster: ProcessCluster, how: "gracefully" | "killed"): Promise<void> {
-  const ids = cluster.nodes.map(({ id }) => id);
-  if (how === "killed") return await cluster.kill(...ids);
-  await Promise.all(ids.map((id) => cluster.terminate(id)));
 }

@@ -1,7 +1,6 @@
 /** Increments of counters chosen at random, and a restart after them. These are the workloads of real programs. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { output } from "../child.ts";
 import { CONNECTIONS, freshPrefix } from "../contenders/raftally.ts";
 import {
   leaderUrl,
@@ -18,7 +17,7 @@ import type { Check, Sample, Timing } from "../types.ts";
 import { inBatches } from "./batches.ts";
 import { memory, scrapeAll } from "./costs.ts";
 import { growth } from "./metrics.ts";
-import { stopAll, timedStart } from "./nodes.ts";
+import { timedStart } from "./nodes.ts";
 
 /** The check sums the counters in groups whose keys differ in this many digits, to keep each scan short. */
 const GROUP_DIGITS = 5;
@@ -31,18 +30,7 @@ const OPTIONS = {
   plain: {},
   limited: { max: 1_000_000_000, expires: "1h" },
   daily: { per: "day" },
-  scripted: { expires: "1h" },
 } as const;
-
-/** A fixed-window limiter, as rate limiting libraries send it. It is not one of the built-in scripts. */
-const LIMITER_SCRIPT = `
-  local count = redis.call("INCR", KEYS[1])
-  local ttl = redis.call("PTTL", KEYS[1])
-  if ttl < 0 then
-    ttl = 3600000
-    redis.call("PEXPIRE", KEYS[1], ttl)
-  end
-  return {count, ttl}`;
 
 type KeySet = keyof typeof OPTIONS;
 
@@ -82,24 +70,6 @@ export class RandomKeys {
     return await this.#measure("plain", timing, () => this.#incrLoad(work, timing));
   }
 
-  /** Sends a limiter script to the leader's Redis port, one at a time, for one key or for random keys. */
-  async script(keys: "one" | "random", timing: Timing): Promise<Sample> {
-    return await this.#measure("scripted", timing, async () => {
-      const { cluster } = this.raftally;
-      const { redisPort } = cluster.node(await cluster.leader());
-      const load = ["-h", "127.0.0.1", "-p", String(redisPort), "SCRIPT", "LOAD", LIMITER_SCRIPT];
-      const script = (await output("redis-cli", load, { signal: timing.signal })).trim();
-      const command = { words: ["EVALSHA", script, "1", `scripted:${KEY_MARK}`], lines: 3 };
-      const work = {
-        command,
-        keys: keys === "one" ? 1 : this.#keys,
-        connections: REDIS_CONNECTIONS,
-        pipeline: 1,
-      };
-      return await respLoad(redisPort, work, timing);
-    });
-  }
-
   /**
    * Kills all nodes with SIGKILL as soon as a load ends, before anything makes them flush. Then measures the time from
    * their start until each node has replayed its log and served a linearizable read.
@@ -113,7 +83,7 @@ export class RandomKeys {
         ? this.#httpLoad({ set: "plain" }, timing)
         : this.#incrLoad({ pipeline }, timing),
     );
-    await stopAll(cluster, "killed");
+    await cluster.kill(...cluster.nodes.map(({ id }) => id));
     const beganMs = performance.now();
     await timedStart(cluster, timing.signal);
     await Promise.all(cluster.urls.map((url) => readCounter(url, `plain:${markDigits(0)}`, timing.signal)));

@@ -1,4 +1,4 @@
-/** First uses in the bundled program. bench/scale/first-use.ts measures their latency. */
+/** First uses in the bundled program. */
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

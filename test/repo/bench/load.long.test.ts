@@ -2,7 +2,6 @@ import { createServer } from "node:http";
 import { createServer as createHttp2Server, type ServerHttp2Stream } from "node:http2";
 import { type AddressInfo, createServer as createTcpServer, type Server } from "node:net";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { benchIn } from "../../../bench/contenders/postgres.ts";
 import { type Connection, closedLoop } from "../../../bench/load/closed-loop.ts";
 import { Puts } from "../../../bench/load/etcd-calls.ts";
 import { GrpcCaller } from "../../../bench/load/grpc-caller.ts";
@@ -140,26 +139,12 @@ describe("the benchmark's gRPC caller", () => {
   });
 });
 
-describe("the parsers of external load generators", () => {
-  it("read the result of wrk, and throw if wrk reports errors", () => {
+describe("the parser of wrk's output", () => {
+  it("reads the result, and throws if wrk reports errors", () => {
     const line = 'RESULT {"requests":10,"bytes":1,"durationUs":1000000,"errors":0,"cpuSeconds":0.1,"p50":1}';
     expect(resultIn(`Running\n${line}\n`)).toMatchObject({ requests: 10, p50: 1 });
     expect(() => resultIn(line.replace('"errors":0', '"errors":2'))).toThrow("2 errors");
     expect(() => resultIn("unable to connect")).toThrow("unable to connect");
-  });
-
-  it("read the result of pgbench, and throw if transactions failed", () => {
-    const printed = [
-      "number of transactions actually processed: 1541",
-      "number of failed transactions: 0 (0.000%)",
-      "initial connection time = 93.1 ms",
-      "tps = 475.5 (without initial connection time)",
-    ].join("\n");
-    expect(benchIn(printed)).toEqual({ transactions: 1541, rate: 475.5 });
-    expect(() => benchIn(printed.replace("failed transactions: 0", "failed transactions: 3"))).toThrow(
-      "pgbench",
-    );
-    expect(() => benchIn("could not connect")).toThrow("could not connect");
   });
 });
 

@@ -1,11 +1,7 @@
-/** The figures that the benchmark derives from metrics and disk use. */
+/** The figures that the benchmark derives from metrics. */
 
-import { appendFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 import { costs } from "../../../bench/rows/costs.ts";
-import { DiskWatch, occupied } from "../../../bench/rows/disk-use.ts";
 import { boundBetween, growth, type Metrics, parseMetrics, sampleOf } from "../../../bench/rows/metrics.ts";
 import { median, megabytes } from "../../../bench/rows/numbers.ts";
 
@@ -133,41 +129,6 @@ it("given two scrapes of three nodes, the benchmark computes per-increment costs
     snapshots: 2,
   });
   expect(() => costs(before, after, { leader: "n4", seconds: 10 })).toThrow("n4 was not asked");
-});
-
-describe("the benchmark's measurement of disk use", () => {
-  function directory(): string {
-    const path = mkdtempSync(join(tmpdir(), "raftally-"));
-    onTestFinished(() => rmSync(path, { recursive: true, force: true }));
-    return path;
-  }
-
-  it("sums all files below a directory, and returns 0 for a missing directory", async () => {
-    const path = directory();
-    const empty = await occupied(path);
-    mkdirSync(join(path, "log/deep"), { recursive: true });
-    writeFileSync(join(path, "log/deep/segment"), Buffer.alloc(3_000_000, 1));
-    writeFileSync(join(path, "state"), Buffer.alloc(1_000_000, 1));
-    const grown = (await occupied(path)) - empty;
-    expect(grown).toBeGreaterThanOrEqual(4_000_000);
-    expect(grown).toBeLessThan(4_200_000);
-    expect(await occupied(join(path, "nowhere"))).toBe(0);
-  });
-
-  it("reports the peak and the final size of the largest of several directories", async () => {
-    const [small, large] = [directory(), directory()];
-    const watch = new DiskWatch([small, large], 5);
-    writeFileSync(join(small, "file"), Buffer.alloc(100_000, 1));
-    watch.start();
-    const file = join(large, "file");
-    appendFileSync(file, Buffer.alloc(2_000_000, 1));
-    await expect.poll(() => watch.most, { interval: 5 }).toBeGreaterThanOrEqual(2_000_000);
-    rmSync(file);
-    const { most, last } = await watch.stop();
-    expect(most).toBeGreaterThanOrEqual(2_000_000);
-    expect(last).toBeGreaterThanOrEqual(100_000);
-    expect(last).toBeLessThan(1_000_000);
-  });
 });
 
 it("the median is the middle value, or the mean of the two middle values", () => {

@@ -6,7 +6,6 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { HttpCaller } from "../../../bench/load/http-caller.ts";
 import { ID_MARK, KEY_MARK } from "../../../bench/load/http-work.ts";
 import { inBatches } from "../../../bench/rows/batches.ts";
-import { keyOf } from "../../../bench/rows/many-keys.ts";
 import { Writers } from "../../../bench/rows/writers.ts";
 
 /** A single node that holds each request until the test responds to it. */
@@ -139,6 +138,7 @@ async function listening(
 
 describe("the benchmark's batch loader", () => {
   const { signal } = new AbortController();
+  const nameOf = (number: number): string => `key:${number}`;
 
   it("sends the requested number of increments, spread evenly over the keys", async () => {
     const counted = new Map<string, number>();
@@ -150,7 +150,6 @@ describe("the benchmark's batch loader", () => {
     });
     const told: number[] = [];
     const onProgress = (count: number): void => void told.push(count);
-    const nameOf = keyOf;
     expect(await inBatches({ url, keys: 4_000, increments: 40_000, nameOf, signal, onProgress })).toBe(
       40_000,
     );
@@ -173,9 +172,9 @@ describe("the benchmark's batch loader", () => {
   it("fails on a response other than 200, and if the requested number of increments is no multiple of 1,000", async () => {
     let batches = 0;
     const url = await listening(() => (++batches < 3 ? 200 : 307));
-    const all = inBatches({ url, keys: 1_000, increments: 100_000, nameOf: keyOf, signal });
+    const all = inBatches({ url, keys: 1_000, increments: 100_000, nameOf, signal });
     await expect(all).rejects.toThrow(/answered by 307/);
-    await expect(inBatches({ url, keys: 1, increments: 999, nameOf: keyOf, signal })).rejects.toThrow(
+    await expect(inBatches({ url, keys: 1, increments: 999, nameOf, signal })).rejects.toThrow(
       "multiple of 1,000",
     );
   });

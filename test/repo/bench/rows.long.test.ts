@@ -5,15 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { raftallyApplication } from "../../../bench/application/rows.ts";
-import { applyCost } from "../../../bench/apply/apply-cost.ts";
 import { withBaseline } from "../../../bench/baseline.ts";
 import { CONTENDERS } from "../../../bench/contenders/all.ts";
 import { LEADER_CHANGED } from "../../../bench/contenders/raftally-cluster.ts";
 import { limiterRows } from "../../../bench/rows/limiter.ts";
-import { mainRows, scriptRows } from "../../../bench/rows/main.ts";
-import { manyKeys, manyKeysAlone } from "../../../bench/rows/many-keys.ts";
+import { mainRows } from "../../../bench/rows/main.ts";
 import { ROW_CONTENDERS } from "../../../bench/rows/rows.ts";
-import { scanRows } from "../../../bench/rows/scans.ts";
 import { selected } from "../../../bench/selection.ts";
 import { FAST_WORLD } from "../../../bench/slow/world.ts";
 import type { Contender, Sample, Timing } from "../../../bench/types.ts";
@@ -40,8 +37,8 @@ describe("the benchmark's workloads", () => {
       "redis-durable",
       "raftally-main",
       "baseline-main",
-      "raftally-apply",
-      "baseline-apply",
+      "limiter",
+      "baseline-limiter",
     ]);
     const [ours, baseline] = [all[2], all[3]].map((one) => one?.workloads.find(({ id }) => id === "plain"));
     expect([ours?.seconds, baseline?.seconds]).toEqual([10, 3]);
@@ -113,27 +110,6 @@ describe("the application benchmark", { timeout: 120_000 }, () => {
   });
 });
 
-describe("the state machine benchmark", { timeout: 60_000 }, () => {
-  it("ends a short run of each kind of increment with counters that match the writes, and reports the CPU time of applying and saving them", async () => {
-    const samples = await perform(applyCost(1_000));
-    expect([...samples.keys()]).toEqual([
-      "plain",
-      "limit-ttl",
-      "keyed",
-      "event",
-      "hold",
-      "usage",
-      "limit",
-      "reserve",
-      "lists",
-    ]);
-    for (const { check, figures } of samples.values()) {
-      expect(check.acknowledged).toBe(37_000n);
-      expect(Object.keys(figures)).toEqual(["applyCost", "flushCost"]);
-    }
-  });
-});
-
 // On a busy machine the leader may change under load, and then nothing is measured. Any other failure is final.
 // The condition must be a RegExp, because Vitest 4.1 drops a function and then retries every failure.
 const retry = { count: 2, condition: new RegExp(`^${LEADER_CHANGED}`) };
@@ -148,13 +124,6 @@ describe("short benchmark runs on real nodes", { timeout: 180_000, retry }, () =
     expect(samples.get("transfer")?.figures.stall).toBeGreaterThan(0);
   });
 
-  it("measure the restart time of a single node and of a cluster, and lose no count", async () => {
-    for (const id of ["raftally-start", "raftally-start-alone"]) {
-      const samples = await perform(rowOf(id));
-      expect(samples.get("restart")?.figures.ready).toBeGreaterThan(50);
-    }
-  });
-
   it("find every acknowledged increment of random keys in the counters, for each kind of increment and after a SIGKILL", async (context) => {
     requires(context, "redis-tools", "compiler");
     const samples = await perform(mainRows(1_000));
@@ -167,52 +136,19 @@ describe("short benchmark runs on real nodes", { timeout: 180_000, retry }, () =
     await perform(mainRows(1_000), { fsyncMs: 200, rttMs: 0 }, ["incr-pipelined"]);
   });
 
-  it("find every acknowledged run of the Lua rate limiter script in the counters, for random keys and for one hot key", async (context) => {
-    requires(context, "redis-tools", "compiler");
-    const samples = await perform(scriptRows(1_000), FAST_WORLD, ["random-keys", "hot-key"]);
-    for (const [id, { check }] of samples) expect(check.acknowledged, id).toBeGreaterThan(0n);
-  });
-
-  it("find every acknowledged limit check and usage event in the counters, and every counter in sum and top-N queries", async (context) => {
+  it("find every acknowledged limit check and usage event in the counters", async (context) => {
     requires(context, "compiler");
-    const samples = new Map([
-      ...(await perform(limiterRows(1_000), FAST_WORLD, [
-        "bucket",
-        "period-known",
-        "credit",
-        "blocked",
-        "event",
-      ])),
-      ...(await perform(scanRows("scans", 5_000), FAST_WORLD, ["sum", "top-loaded"])),
-    ]);
+    const only = ["bucket", "period-known", "credit", "blocked", "event"];
+    const samples = await perform(limiterRows(1_000), FAST_WORLD, only);
     for (const [id, { check }] of samples) expect(check.acknowledged, id).toBeGreaterThan(0n);
   });
 
-  it("find every acknowledged increment of 10,000 keys in the counters, even after a kill and a restart", async () => {
-    for (const contender of [manyKeys, manyKeysAlone]) {
-      const samples = await perform(contender({ many: 10_000, restarts: 1 }));
-      expect(samples.get("restart-killed")?.check.acknowledged).toBeGreaterThanOrEqual(10_000n);
-    }
-  });
-
-  it("report plausible memory use, disk use, and log and network bytes per increment for the endurance workload", async () => {
+  it("report a plausible memory use of an idle node", async () => {
     const samples = await perform(rowOf("raftally-endurance"));
     expect(samples.get("idle")?.figures.memoryIdle).toBeGreaterThan(30);
-    const { figures = {} } = samples.get("loaded") ?? {};
-    const { batch = 0, written = 0, wire = 0, syncs = 0, nodeCpu = 0, loopDelay = 0 } = figures;
-    expect(batch).toBeGreaterThanOrEqual(1);
-    expect(syncs).toBeGreaterThan(0);
-    // An entry of its own for each increment would take far more; nothing at all would be none.
-    expect(written).toBeGreaterThan(1);
-    expect(written).toBeLessThan(500);
-    expect(wire).toBeGreaterThan(written);
-    expect(nodeCpu).toBeGreaterThan(0);
-    expect(loopDelay).toBeGreaterThan(0);
-    expect(samples.get("ten-million")?.check.acknowledged).toBe(500_000n);
-    expect(samples.get("ten-million")?.figures.diskMost).toBeGreaterThan(0.1);
   });
 
-  it("lose no increment with 5 ms fsyncs and 1 ms round trips, and report a median latency of at least 6 ms", async (context) => {
+  it("lose no increment with 5 ms fsyncs and 1 ms round trips, and report a median latency of at least 6 ms and plausible costs", async (context) => {
     requires(context, "compiler");
     const samples = await perform(rowOf("raftally-slow"), SLOW_WORLD, [
       "hot-key-1",
@@ -220,5 +156,12 @@ describe("short benchmark runs on real nodes", { timeout: 180_000, retry }, () =
       "sessions-64",
     ]);
     expect(samples.get("hot-key-1")?.figures.p50).toBeGreaterThanOrEqual(6);
+    const { batch = 0, written = 0, wire = 0, ...others } = samples.get("hot-key-64")?.figures ?? {};
+    expect(batch).toBeGreaterThanOrEqual(1);
+    expect(written).toBeGreaterThan(1);
+    expect(written).toBeLessThan(500);
+    expect(wire).toBeGreaterThan(written);
+    for (const name of ["syncs", "nodeCpu", "loopDelay"] as const)
+      expect(others[name], name).toBeGreaterThan(0);
   });
 });
