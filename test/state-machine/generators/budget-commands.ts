@@ -324,3 +324,16 @@ export function budgetHistory(seed: number, entries: number): (Payload & { items
     });
   });
 }
+
+/** Like {@link budgetHistory}, but continues in cluster version 14, where a budget keeps an omitted `notifyAt`. */
+export function keptNotifyAtHistory(seed: number, entries: number): (Payload & { items: Item[] })[] {
+  const keep = (one: Item): Item => {
+    if (one.kind === "run") return one;
+    const { operation } = one.command;
+    if (operation.kind !== "budget" || !operation.settings || operation.settings.notifyAt) return one;
+    return { ...one, command: { ...one.command, operation: { ...operation, keepsNotifyAt: true } } };
+  };
+  return budgetHistory(seed, entries).map((entry) =>
+    entry.format === 12 ? { ...entry, format: 13, items: entry.items.map(keep) } : entry,
+  );
+}

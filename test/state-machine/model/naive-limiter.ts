@@ -155,6 +155,7 @@ export type LimiterCase =
   | (typeof LEGACY_CASES)[number]
   | (typeof BLOCK_CASES | typeof RARE_BLOCK_CASES)[number]
   | BudgetCase
+  | "budgets that kept their notifyAt"
   | DropCase
   | ErasureCase
   | MeasureCase
@@ -740,6 +741,7 @@ export class NaiveLimiter {
     const before = policy.budgets.find(subject, name);
     const { notifyAt } = (operation.keepsNotifyAt && before) || (settings ?? {});
     const after = settings && { ...settings, notifyAt };
+    this.#note("budgets that kept their notifyAt", notifyAt !== settings?.notifyAt);
     const hasChanged = before?.max !== after?.max || `${before?.notifyAt}` !== `${after?.notifyAt}`;
     if (hasChanged && after !== undefined) {
       if (unit === undefined || measure !== undefined) return refusal("POLICY_CONFLICT", 0);

@@ -10,7 +10,7 @@ import {
   WorkingSet,
 } from "../../../../src/state-machine/index.ts";
 import { sized, slowCases } from "../../../support/cases.ts";
-import { budgetHistory } from "../../generators/budget-commands.ts";
+import { budgetHistory, keptNotifyAtHistory } from "../../generators/budget-commands.ts";
 import { clawbackHistory } from "../../generators/clawback-commands.ts";
 import { SMALL, WIDE, withRetries } from "../../generators/commands.ts";
 import { dropHistory } from "../../generators/drop-commands.ts";
@@ -356,6 +356,13 @@ describe("the limiter", () => {
       [...MEASURE_CASES, ...RARE_MEASURE_CASES].filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
+  });
+
+  it("matches the reference model with budgets that keep their notifyAt", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(3, 30); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, keptNotifyAtHistory);
+    expect(reached).toContain("budgets that kept their notifyAt");
   });
 
   it("matches the reference model with labels and budgets, in logs of version 12 that continue in version 13", () => {
