@@ -136,6 +136,40 @@ describe("an import for a policy that lists labels", () => {
   });
 });
 
+describe("a row whose ID is recorded", () => {
+  const BOTH = "--labels project,key=api_key";
+  const CAFE = "caf\u00e9";
+  const DECOMPOSED = CAFE.normalize("NFD");
+  const withIds = (...rows: string[]): string => [`id,${HEAD}`, ...rows].join("\n");
+  const row = (cells: string, date = "2030-01-05"): string => `x,acme,${date},${cells}`;
+
+  it.each([
+    ["another Unicode form of a label", row(`4,${DECOMPOSED},${DECOMPOSED}`), 0],
+    ["another form of each label", row(`4,${DECOMPOSED},${CAFE}`), 0],
+    ["another form, and a time in the next period", row(`4,${DECOMPOSED},`, "2030-02-01T00:00:07Z"), 0],
+    ["no value for a label", row("4,,"), 0],
+    ["another value for a label", row("4,web,"), 1],
+    ["a value that lacks the accent", row("4,cafe,"), 1],
+    ["another form of one label, and another value for the other", row(`4,${DECOMPOSED},k`), 1],
+    ["another form, and another amount", row(`5,${DECOMPOSED},`), 1],
+  ])("is not billed again with %s, and is a conflict only if it differs", async (_, repeat, conflicts) => {
+    await bill(withIds(row(`4,${CAFE},${DECOMPOSED}`)), BOTH);
+    const { exitCode, out } = await importer.usage(
+      withIds(repeat, "y,acme,2030-01-06,1,app,"),
+      `${BOTH} --json`,
+    );
+    expect(JSON.parse(out)).toMatchObject({
+      imported: 1,
+      skipped: { existing: 1 - conflicts, bad: conflicts },
+    });
+    expect([exitCode, await readParts()]).toEqual([conflicts, { [CAFE]: 4, app: 1 }]);
+  });
+
+  it("is a duplicate if the same file has it in another Unicode form", async () => {
+    expect(await bill(withIds(row(`4,${CAFE},`), row(`4,${DECOMPOSED},`)))).toEqual([0, { [CAFE]: 4 }]);
+  });
+});
+
 describe("rows without IDs that differ only in a label", () => {
   it("each count under their own label, in a longer file of another order", async () => {
     await bill(file("5,web,k"));
@@ -173,6 +207,14 @@ describe("rows without IDs", () => {
     await bill(content, first);
     for (const flags of ["", "--id-column none"])
       expect(await bill(content, `${second} ${flags}`)).toEqual([1, parts]);
+  });
+
+  it.each([
+    ["a total that has grown", "8,caf\u00e9,k", BY_PROJECT],
+    ["a further label", "5,caf\u00e9,k", "--labels project,key=api_key"],
+  ])("stop the import at %s, even if their accents have another form", async (_, row, flags) => {
+    await bill(file("5,caf\u00e9,k"));
+    expect(await bill(file(row).normalize("NFD"), flags)).toEqual([1, { "caf\u00e9": 5 }]);
   });
 
   it("that were imported without labels are skipped as bad rows, and the new rows get their labels", async () => {

@@ -20,6 +20,7 @@ import { encodeLabels, haveOtherValues, type RowLabels } from "./labels.ts";
 import type { Measure } from "./measures.ts";
 import { type FileRange, PeriodCounters } from "./period-counters.ts";
 import { findOpenPeriods, type OpenPeriod } from "./periods.ts";
+import type { Target } from "./probe.ts";
 
 /** Covers a month of daily totals. */
 const FIRST_PAGE_EVENTS = 32;
@@ -42,12 +43,10 @@ interface ChangedRow {
   readonly stored: bigint;
 }
 
-export interface UsageFile extends FileRange {
+export interface UsageFile extends FileRange, Target {
   /** The period of each subject's earliest row, if it takes new events. */
   readonly earliestPeriods: ReadonlyMap<string, OpenPeriod>;
   readonly measure: Measure;
-  /** The names that each check and each event of the policy must give. */
-  readonly listedLabels: readonly string[];
   readonly hasTypes: boolean;
   readonly isRounded: boolean;
 }

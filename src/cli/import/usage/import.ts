@@ -24,10 +24,11 @@ import {
   parseEvent,
   withIgnoredCells,
 } from "./events.ts";
-import { findLabelSources, requireListedLabels, withListedLabels } from "./labels.ts";
+import { findLabelSources, requireListedLabels } from "./labels.ts";
 import type { Measure } from "./measures.ts";
 import { type FileRange, PeriodCounters } from "./period-counters.ts";
-import { findEarliestPeriods, isEventRefusal } from "./periods.ts";
+import { findEarliestPeriods } from "./periods.ts";
+import { createProbe, isRecorded, type Probe } from "./probe.ts";
 import { recordBatch } from "./send.ts";
 import { findSharedId, mayShareIds } from "./shared-ids.ts";
 
@@ -133,7 +134,7 @@ function formatEvent({
   labels,
   traits,
 }: ImportedEvent): readonly string[] {
-  return [subject, formatTime(at), String(by), event, label, formatLabels(labels), traits];
+  return [subject, formatTime(at), String(by), event, label, formatLabels(labels).normalize(), traits];
 }
 
 /** Only the cluster knows each subject's periods, so it gets every row of a distinct ID, and skips those that it has counted. */
@@ -237,34 +238,6 @@ function refuseRivals(columns: EventColumns, all: readonly Column[]): void {
     `Several columns could be the value: ${listNames([value, ...rivals])}.`,
     `${suggest("--value-column", [value, sum])}. Use the sum only for rows that are not imported yet`,
   ).assuming({ valueColumn: value.name });
-}
-
-function createProbe(
-  client: RaftallyClient,
-  { policy, listedLabels }: Pick<UsageFile, "policy" | "listedLabels">,
-) {
-  const labels = withListedLabels(listedLabels);
-  type Call = { readonly cost: bigint; readonly event?: string };
-  const check = (subject: string, at: number, call: Call) =>
-    client
-      .limit({ policy, subject, at: new Date(at), ...call, labels, dryRun: true })
-      .catch((error: unknown) => {
-        if (isEventRefusal(error)) return error;
-        throw error;
-      });
-  return async (subject: string, at: number, call: Call) => {
-    const result = await check(subject, at, call);
-    if (call.cost >= 0n || !(result instanceof Refused) || result.code !== "EVENT_CONFLICT") return result;
-    // A refund also conflicts while its usage is in an earlier row of the file. An amount of 0 shows whether its ID is free.
-    const plain = await check(subject, at, { ...call, cost: 0n });
-    return plain instanceof Refused || plain.duplicate === true ? result : plain;
-  };
-}
-type Probe = ReturnType<typeof createProbe>;
-
-async function isRecorded(probe: Probe, { subject, at, by, event }: ImportedEvent): Promise<boolean> {
-  const found = await probe(subject, at, { cost: by, event });
-  return found instanceof Refused ? found.code === "EVENT_CONFLICT" : found.duplicate === true;
 }
 
 /** `--id-column none` continues a rerun, but scripts also pass it for other reasons, so they get a warning. */

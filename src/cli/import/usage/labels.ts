@@ -55,10 +55,12 @@ export function encodeLabels(labels: RowLabels | undefined): string {
         .normalize();
 }
 
-/** Whether two events differ in a label that both have. Otherwise they can be one row, imported with other `--labels`. */
+/** Whether two events differ in a label that both have, other than in its Unicode form. Otherwise they can be one row, imported with other `--labels`. */
 export function haveOtherValues(a: RowLabels | undefined, b: RowLabels | undefined): boolean {
   if (a === undefined || b === undefined) return false;
-  return Object.keys(a).some((name) => Object.hasOwn(b, name) && a[name] !== b[name]);
+  return Object.keys(a).some(
+    (name) => Object.hasOwn(b, name) && a[name]?.normalize() !== b[name]?.normalize(),
+  );
 }
 
 /**
