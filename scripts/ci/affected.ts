@@ -45,6 +45,7 @@ export const AFFECTED: Readonly<Record<string, Row>> = {
     ],
     commands: chaos("back-up", "disaster"),
   },
+  "src/backup/files": { tests: ["backup/schedule/*", "cli/{export*,saving}", "cli/local/*"] },
   "src/base": {
     tests: ["dashboard/limits", "cli/request", "store/differential*", "repo/docs/code-blocks", ...UPGRADES],
     commands: [FUZZ],
