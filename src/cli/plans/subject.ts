@@ -61,7 +61,9 @@ async function readQuota(client: RaftallyClient, limit: SubjectLimit, terminal: 
     if (!(error instanceof Refused && error.code === "NOT_ALLOWED")) throw error;
     warn(error.message);
   }
-  for (const { key, aboveLimit } of periods) if (aboveLimit) warn(formatAboveLimit(key, aboveLimit));
+  // A closed period cannot be rebilled.
+  for (const { key, aboveLimit, closed } of periods)
+    if (aboveLimit && !closed) warn(formatAboveLimit(key, aboveLimit));
   const latest = periods.sort((a, b) => b.start.localeCompare(a.start)).slice(0, PAST_PERIODS + 1);
   const [running] = latest.length > 0 ? (await usage.page({ policy, subject, groupBy: "day" })).usage : [];
   const budgets = await readBudgets(client, limit);

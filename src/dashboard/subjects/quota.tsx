@@ -201,8 +201,9 @@ function RebillButton({ onClick }: { readonly onClick: () => void }): VNode {
   );
 }
 
-function AboveLimit({ row: { key, aboveLimit } }: { readonly row: UsageRow }): VNode | null {
-  if (aboveLimit === undefined) return null;
+function AboveLimit({ row: { key, aboveLimit, closed } }: { readonly row: UsageRow }): VNode | null {
+  // A closed period cannot be rebilled.
+  if (aboveLimit === undefined || closed) return null;
   return (
     <p class="change-caution">
       After a change of limit or of plan, the included usage of <bdi>{visible(key)}</bdi> is{" "}

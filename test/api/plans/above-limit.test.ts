@@ -65,7 +65,48 @@ it("after a backdated upgrade is undone, the warning that included usage exceeds
   for (const plan of ["large", "small"]) await assign(plan, { asOf: MISTAKE });
   await api.passTo("2030-02-05T00:00:00Z");
   expect(await assign("small", { asOf: MISTAKE })).toEqual([]);
+  expect(await readRow()).toMatchObject({ closed: true, aboveLimit: 800 });
+});
+
+it("a closed period shows the usage that a mistyped max has included, and no later limit changes that", async () => {
+  const api = await CreditBench.start({ lateEvents: "3d" });
+  await api.record("job", 300);
+  await api.record("job", 90, { subject: "globex" });
+  for (const [time, max] of [
+    [MISTAKE, 10_000],
+    [LATER, 100],
+    ["2030-02-05T00:00:00Z", 50],
+  ] as const) {
+    await api.passTo(time);
+    await api.patch("tokens", { max });
+  }
+  const [acme, globex] = await api.usage("&closedFrom=2030-01-01T00:00:00Z");
+  expect(acme).toMatchObject({ limit: 100, included: 300, overage: 0, aboveLimit: 200 });
+  expect(globex).not.toHaveProperty("aboveLimit");
+});
+
+it("a change of plan that is dated into a closed period gives no aboveLimit to its ordinary downgrade", async () => {
+  const { api, assign, readRow } = await start();
+  await assign("large");
+  await api.record("more", 2_000);
+  await assign("small");
+  await api.passTo("2030-02-05T00:00:00Z");
+  await assign("small", { asOf: "2030-01-25T00:00:00Z" });
   expect(await readRow()).not.toHaveProperty("aboveLimit");
+});
+
+it("a closed period keeps its aboveLimit when a plan that had lost the policy is deleted", async () => {
+  const { api, assign, readRow } = await start();
+  await api.put("other", { max: 1, per: "month" });
+  await assign("large");
+  await api.record("more", 2_000);
+  await api.passTo("2030-01-25T00:00:00Z");
+  await api.ok("PUT", "/v1/plans/large", { limits: { other: { max: 5 } } });
+  await api.passTo("2030-02-05T00:00:00Z");
+  expect(await readRow()).toMatchObject({ closed: true, aboveLimit: 2_000 });
+  await assign("small");
+  await api.ok("DELETE", "/v1/plans/large");
+  expect(await readRow()).toMatchObject({ aboveLimit: 2_000 });
 });
 
 it("a downgrade to a limit below the period's usage gives no INCLUDED_ABOVE_LIMIT warning if no plan change was backdated", async () => {

@@ -100,6 +100,21 @@ it("a webhook receives a usage alert and a closed billing period with the same d
   expect(usage[0]?.id).toBe(receiver.accepted[1]?.id);
 });
 
+it("the message of a closed period has the usage that a mistyped max has included", async () => {
+  const { client, add, use, pass } = await start();
+  const receiver = await add();
+  await client.policies.update("tokens", { max: 10_000 });
+  await use("acme", 130);
+  await pass("03-25");
+  await client.policies.update("tokens", { max: 100 });
+  await pass("04-05");
+  await until(() => receiver.accepted.some(({ body }) => body.includes("period.closed")));
+  const { body, headers } = defined(receiver.accepted.at(-1), "test: a message has arrived");
+  expect(await verifyWebhook(receiver.secret, body, headers)).toMatchObject({
+    data: { limit: 100n, included: 130n, aboveLimit: 30n },
+  });
+});
+
 it("a webhook receives the notice of a refusal with its amounts", async () => {
   const { client, add, use } = await start();
   const receiver = await add();

@@ -238,7 +238,7 @@ export function createAmountReader(
       isInferred: true,
       hasLedger: rows.period(owner, name)?.hasLedger === true,
     };
-    const history = new LimitHistory(view, owner, rules.override(policy, subject)).forPeriod(period);
+    const history = new LimitHistory(view, owner, rules.override(policy, subject)).forReport(period);
     const { value, held = 0n } = workingSet.read(key) ?? {
       value: scanned.used + scanned.held,
       held: scanned.held,

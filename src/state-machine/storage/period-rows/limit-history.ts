@@ -11,7 +11,7 @@ import type { ScheduledChange } from "../rules/plan-types.ts";
 import type { Override, PolicySubject } from "../rules/types.ts";
 import type { PeriodRows } from "./period-rows.ts";
 import { ASSIGNMENT_SET, DELETION_SERIES, POLICY_SERIES, planSeries, subjectSeries } from "./row-ids.ts";
-import { Series } from "./series.ts";
+import { Series, SKIPPED_MAX } from "./series.ts";
 import type { PeriodBounds } from "./types.ts";
 
 export interface HistoryView {
@@ -41,6 +41,8 @@ export class LimitHistory {
   readonly owner: PolicySubject;
   readonly override: Override | undefined;
   readonly #closedAt: number | undefined;
+  /** Set by {@link forReport}. */
+  #isFinal = false;
   #opened: Map<string, Series> | undefined;
 
   /** @param closedAt - hides the changes of plans that were made from this time on. */
@@ -61,6 +63,16 @@ export class LimitHistory {
     return closedAt > this.view.time
       ? this
       : new LimitHistory(this.view, this.owner, this.override, closedAt);
+  }
+
+  /**
+   * Like {@link forPeriod}, but no later change affects a closed period's `plans` or `aboveLimit` either. A rebill does not get
+   * this history, because its result for a closed period is remembered, and must be the same in every release.
+   */
+  forReport(period: Parameters<LimitHistory["forPeriod"]>[0]): LimitHistory {
+    const history = this.forPeriod(period);
+    history.#isFinal = history.#closedAt !== undefined;
+    return history;
   }
 
   /**
@@ -142,19 +154,28 @@ export class LimitHistory {
     const series = this.#assignments();
     const last = series.countBefore(until);
     const numbers: number[] = [];
-    for (let number = last; number > Math.max(0, last - BACKDATED_SEARCH_MAX); number--) {
+    let hidden = 0;
+    for (let number = last; number > Math.max(0, last - hidden - BACKDATED_SEARCH_MAX); number--) {
       const { since: from = 0, madeAt = 0, isScheduled } = series.read(number) ?? {};
-      if (madeAt > from && madeAt >= since && !isScheduled) numbers.push(number);
+      if (this.#isHidden(madeAt)) hidden = Math.min(hidden + 1, SKIPPED_MAX);
+      else if (madeAt > from && madeAt >= since && !isScheduled) numbers.push(number);
     }
     return numbers;
+  }
+
+  #isHidden(madeAt: number): boolean {
+    return this.#isFinal && madeAt >= (this.#closedAt ?? 0);
   }
 
   #planName(time: number): string | undefined {
     const id = this.#planIdBefore(time);
     if (id === undefined) return undefined;
+    const first = this.#series(planSeries(id)).read(1);
+    // A plan that has gained the policy since the period's closing must not appear on its invoice.
+    if (first !== undefined && first.before === undefined && this.#isHidden(first.since)) return undefined;
     const live = this.view.plans.withId(id);
     if (live?.limits.has(this.owner.policy.name)) return live.name;
-    if (this.#series(planSeries(id)).length === 0) return undefined;
+    if (first === undefined) return undefined;
     return live?.name ?? this.#assignments().lastBefore(time, this.#closedAt)?.plan;
   }
 
@@ -184,7 +205,13 @@ export class LimitHistory {
 
   /** Deleting a plan that its subjects have left is no edit of their earlier limit, so the plan keeps its last `max`. */
   #deletedPlanMax(id: number, since: number, until: number): bigint | undefined {
-    if (since >= until || this.view.plans.withId(id) !== undefined) return undefined;
+    if (since >= until) return undefined;
+    // The series has the same row for a plan that has only lost the policy. A closed period cannot ask whether the plan still
+    // exists, because a later deletion would then change its invoice.
+    const isGone = this.#isFinal
+      ? this.#planIdBefore(until) !== id
+      : this.view.plans.withId(id) === undefined;
+    if (!isGone) return undefined;
     const deletion = this.#series(planSeries(id)).lastBefore(until);
     return deletion !== undefined && deletion.since >= since ? deletion.before : undefined;
   }

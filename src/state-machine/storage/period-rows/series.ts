@@ -12,7 +12,7 @@ import type { CachedSeries, MaxChange } from "./types.ts";
 /** `timesBetween` returns at most this many changes, and drops the oldest. */
 const RANGE_CHANGES_MAX = 16;
 /** A search skips at most this many changes: those made after a period had closed, or those that have kept the plan. */
-const SKIPPED_MAX = 256;
+export const SKIPPED_MAX = 256;
 
 export class Series {
   readonly #rows: PeriodRows;
