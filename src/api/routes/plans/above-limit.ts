@@ -3,6 +3,9 @@
 import type { ResponseBody } from "../../../node/schemas/index.ts";
 import { type NodeService, usagePage } from "../../../node/service/index.ts";
 import type { Assign } from "../../../state-machine/index.ts";
+import type { Call } from "../../http/call.ts";
+import { ProblemError } from "../../http/problem.ts";
+import { runReads } from "../../steps/run-steps.ts";
 
 const PERIODS_MAX = 100;
 const ALL_NAMES = { after: undefined, low: "", high: "\u007f" } as const;
@@ -13,6 +16,7 @@ const ALL_NAMES = { after: undefined, low: "", high: "\u007f" } as const;
  * @param index - the log index of the change.
  */
 export async function warnAboveLimit(
+  call: Call,
   service: NodeService,
   { subject, policies, asOf }: Assign,
   index: number,
@@ -52,9 +56,12 @@ export async function warnAboveLimit(
       after: undefined,
       limit: PERIODS_MAX,
     });
-    let step = steps.next();
-    while (step.done !== true) step = steps.next(await service.read(step.value.query, "stale"));
-    return "kind" in step.value ? [] : step.value.rows;
+    try {
+      return (await runReads(call, service, steps)).rows;
+    } catch (error) {
+      if (error instanceof ProblemError) return [];
+      throw error;
+    }
   });
   return (await Promise.all(found))
     .flat()
