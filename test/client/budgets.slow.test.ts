@@ -302,10 +302,17 @@ describe("usage that is divided by a name with 2,100 values", () => {
     for (let first = 0; first < 2_100; first += 700) {
       const keys = Array.from({ length: 700 }, (_, at) => `k${first + at}`);
       await cluster.client.usage.record(
-        keys.map((key) => ({ ...ACME, subject, event: key, labels: { key } })),
+        keys.map((key) => ({ ...ACME, subject, event: key, labels: { project: null, key } })),
       );
     }
-    const others = [subject, "zeta"].map((subject) => ({ ...ACME, subject, event: "unlabelled", by: 9 }));
+    const labels = { project: null, key: null };
+    const others = [subject, "zeta"].map((subject) => ({
+      ...ACME,
+      subject,
+      event: "unlabelled",
+      by: 9,
+      labels,
+    }));
     await cluster.client.usage.record(others);
     return cluster;
   }

@@ -172,6 +172,7 @@ def test_a_hold_cannot_be_resized_beyond_its_budget(client: Client, policy: str)
 def test_iter_usage_reads_all_parts_of_each_row(client: Client, policy: str) -> None:
     # The row has only the beginning of this subject.
     subject = "long" * 200
+    client.update_policy(policy, labels=None)
     for first in range(0, 2100, 700):
         keys = [f"k{number}" for number in range(first, first + 700)]
         client.record(

@@ -222,7 +222,8 @@ it.for([
   const { client, complete, invoiceMarch } = await start();
   await client.subjects.update("acme", { plan: "pro" });
   const by = 10_000_000 + overage - 15_000;
-  await client.usage.record({ policy: "llm-spend", subject: "acme", event: "earlier", by });
+  const labels = { project: null, key: null };
+  await client.usage.record({ policy: "llm-spend", subject: "acme", event: "earlier", by, labels });
   // Each of these calls alone would round to 0 cents.
   for (let call = 0; call < 4; call++) await complete("large", 250);
   expect(await invoiceMarch()).toMatchObject({ used: 10_000_000 + overage, overage, cents });
@@ -231,6 +232,13 @@ it.for([
 it("responds with 429 to a call that could exceed the overage cap of Pro", async () => {
   const { client, complete } = await start();
   await client.subjects.update("acme", { plan: "pro" });
-  await client.usage.record({ policy: "llm-spend", subject: "acme", event: "earlier", by: 40_000_000 - 30 });
+  const labels = { project: null, key: null };
+  await client.usage.record({
+    policy: "llm-spend",
+    subject: "acme",
+    event: "earlier",
+    by: 40_000_000 - 30,
+    labels,
+  });
   expect([await complete("large", 3), await complete("large", 2)]).toEqual([429, 200]);
 });

@@ -39,8 +39,9 @@ async function start() {
     const { remaining, resetAt } = await client.policies.subject(POLICY, CUSTOMER);
     return { plan, next: next?.plan, remaining: Number(remaining), resetAt: resetAt?.slice(5, 16) };
   };
+  const labels = { project: null, key: null };
   const use = (by: number, at = new Date(service.time)) =>
-    client.usage.record({ policy: POLICY, subject: CUSTOMER, event: at.toISOString(), by, at });
+    client.usage.record({ policy: POLICY, subject: CUSTOMER, event: at.toISOString(), by, at, labels });
   /** Returns whether the cluster had stored anything about the customer. */
   const erase = async () =>
     (await client.subjects.erase(CUSTOMER, { invoicedTo: new Date(service.time) })).changed;
