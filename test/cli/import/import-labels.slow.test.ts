@@ -148,7 +148,7 @@ describe("a row whose ID is recorded", () => {
     ["another form of each label", row(`4,${DECOMPOSED},${CAFE}`), 0],
     ["another form, and a time in the next period", row(`4,${DECOMPOSED},`, "2030-02-01T00:00:07Z"), 0],
     ["no value for a label", row("4,,"), 0],
-    ["another value for a label", row("4,web,"), 1],
+    ["a different project", row("4,web,"), 1],
     ["a value that lacks the accent", row("4,cafe,"), 1],
     ["another form of one label, and another value for the other", row(`4,${DECOMPOSED},k`), 1],
     ["another form, and another amount", row(`5,${DECOMPOSED},`), 1],
