@@ -12,6 +12,8 @@ import { LATEST_RELEASE } from "../support/released.ts";
 import { until } from "../support/until.ts";
 import { OPERATOR, operator, programOf, SECRET, untilVersion } from "./mixed-cluster.ts";
 
+const UNVERIFIED = /digest \d+, checksums only/;
+
 async function readState(cluster: ProcessCluster) {
   const { status } = await new NodeClient(cluster.node("n1").url, { token: OPERATOR }).status();
   return {
@@ -33,7 +35,7 @@ async function restoreDigest(source: readonly string[], program?: string): Promi
   return JSON.parse(out).digest;
 }
 
-it("a schedule of the latest release keeps saving and testing the backups of an upgraded cluster, and copying its log", async (context) => {
+it("a schedule of the latest release keeps saving the backups and the log of an upgraded cluster, and warns that it cannot test them", async (context) => {
   requires(context, "history");
   const old = programOf(LATEST_RELEASE);
   const env = { RAFTALLY_SECRET: SECRET };
@@ -67,11 +69,12 @@ it("a schedule of the latest release keeps saving and testing the backups of an 
   const labelled = { policy: "spend", subject: "acme", by: 5, labels: { project: "web" } };
   await client.usage.record({ ...labelled, event: "in a backup" });
   // The next backup may have begun before the event.
-  const wanted = countMatches(schedule, SAVED) + 2;
-  await schedule.whileRunning(until(() => countMatches(schedule, SAVED) >= wanted, "two backups"));
+  const wanted = countMatches(schedule, UNVERIFIED) + 2;
+  await schedule.whileRunning(until(() => countMatches(schedule, UNVERIFIED) >= wanted, "two backups"));
   expect(await stopSchedule(schedule)).toBe(0);
+  expect((await schedule.ended).error).toContain("Upgrade this command");
 
-  // A restarted schedule continues from a backup of the upgraded cluster.
+  // A restarted schedule continues from a backup that it cannot open.
   const backups = listFiles(folder, ".backup");
   const restarted = startSchedule("6h");
   await client.usage.record({ ...labelled, event: "only in the log" });
