@@ -47,7 +47,7 @@ export function formatRefusal(
     rate: `and the rate limit of ${max} had ${left} left`,
     allowance: `and the allowance of ${max} had ${left} left`,
     concurrency: `and the limit of ${max} at once had ${left} free`,
-    holds: `and ${left} ${were} left, because holds had reserved the rest`,
+    holds: `and ${left} ${were} left, because holds or estimates had reserved the rest`,
     blocked: "but the subject was blocked for exceeding its limit",
     tooLarge: `which never fits the limit of ${max}`,
     budget: `and the budget ${refusal.budget} had ${left} of ${max} left`,

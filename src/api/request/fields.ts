@@ -38,6 +38,8 @@ export function exactInteger(value: unknown): bigint | undefined {
 
 export const int64 = integer(INT64_MIN, INT64_MAX).meta({ type: "integer", format: "int64" });
 
+export const unsignedInt64 = integer(0n, INT64_MAX).meta({ type: "integer", format: "int64", minimum: 0 });
+
 /**
  * A string that is valid if `problemOf` returns undefined.
  * @param code - the error code for an invalid string.

@@ -3,6 +3,8 @@
 import {
   type Change,
   changesOf,
+  NO_COUNTER,
+  NO_USAGE,
   NOT_RELEASABLE,
   NOT_RESERVABLE,
   type Operation,
@@ -24,6 +26,9 @@ export function explainRefusal(
 ): string {
   const repeated = code === "EVENT_CONFLICT" && explainRepeatedLine(changesOf(operation), position);
   if (repeated) return repeated;
+  if (detail === NO_USAGE.detail) return `${detail} To replace an estimate, send "settle":true.`;
+  if (detail === NO_COUNTER.detail && operation.kind === "limit" && operation.hold !== undefined)
+    return "A reservation needs an estimate, a quota or a slot, because a rate limit's cost stays counted. Write estimate instead of cost.";
   const isRecorded = detail === NOT_RESERVABLE.detail || detail === NOT_RELEASABLE.detail;
   // The refused batch has recorded the ID itself, so no work is done.
   if (isRecorded && recordsIdBefore(changesOf(operation), position))

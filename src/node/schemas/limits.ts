@@ -11,7 +11,7 @@ const usage = z.object({
   used: int64.describe(
     "How much is used, rounded up and without holds. It includes the `carried` of the period's usage row, and exceeds `limit` if the limit was lowered or is not enforced",
   ),
-  held: int64.describe("How much is reserved. Absent if nothing is held").optional(),
+  held: int64.describe("How much holds and estimates have reserved. Absent if nothing is held").optional(),
   remaining: int64.describe(
     "How much is left of the limit, or of `budget` if that is less; never negative. After a credit, it can exceed `limit`",
   ),

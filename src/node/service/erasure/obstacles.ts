@@ -90,14 +90,15 @@ function* findPlan(subject: string): Reads<Obstacle[]> {
   return next?.plan === undefined ? [] : [{ reason: "plan", plan: next.plan, startsAt: next.from }];
 }
 
-/** Returns the first keys under `prefix` that are neither a period, nor the window or the slots, of one of these policies. */
+/** Returns the first keys under `prefix` that are neither a period, nor the window, the estimates or the slots, of one of these policies. */
 function* findOtherKeys(policies: readonly Policy[], prefix: string): Reads<string[]> {
   for (let after: string | undefined; ;) {
     const { rows } = yield* readAnswer({ kind: "list", prefix, after, limit: PERIODS_MAX, withSmall: true });
     const others = new Set(rows.map(({ key }) => key));
     for (const policy of policies) {
       const { unit, algorithm } = policy.settings;
-      if (unit === undefined) others.delete(prefix + (algorithm === "concurrent" ? "slots" : "window"));
+      const owned = algorithm === "concurrent" ? ["slots"] : ["window", "estimates"];
+      for (const name of unit === undefined ? owned : []) others.delete(prefix + name);
       const counters = rows.filter(({ type }) => type === undefined);
       const found = unit === undefined ? [] : yield* resolveCounters(policy, counters, false);
       if ("kind" in found) throw new Interrupted(found.detail);

@@ -68,7 +68,9 @@ export class Combiner {
     if (!mayJoin || operation.kind !== "limit" || !operation.isUsage || idempotency !== undefined)
       return this.#add(command);
     const [event] = operation.limits;
-    if (event === undefined || operation.limits.length > 1) return this.#add(command);
+    // Whether a late settlement counts depends on the other events of its list.
+    if (event === undefined || operation.limits.length > 1 || event.intent === "settle")
+      return this.#add(command);
     const list = this.#lists.get(tenant);
     if (list === undefined || list.limits.length === USAGE_MAX) {
       const limits = [event];

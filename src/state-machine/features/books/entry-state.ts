@@ -1,5 +1,6 @@
 /** The state as one check of a log entry reads and changes it. */
 
+import { defined } from "../../../base/index.ts";
 import type { Behavior } from "../../behavior.ts";
 import { type Labels, mergeLabels } from "../../labels.ts";
 import type { Wire } from "../../storage/encoding/wire.ts";
@@ -7,8 +8,9 @@ import type { Budget } from "../../storage/period-rows/budget-rows.ts";
 import { PERIODS, type PeriodKey, type PeriodRows } from "../../storage/period-rows/period-rows.ts";
 import type { Referral, StoredPeriod } from "../../storage/period-rows/types.ts";
 import { PLANS, type PlanRows } from "../../storage/rules/plan-rows.ts";
+import { RULES } from "../../storage/rules/rule-rows.ts";
 import type { PolicySubject } from "../../storage/rules/types.ts";
-import { NEVER } from "../../storage/transaction/expiry.ts";
+import { NEVER, releaseHold } from "../../storage/transaction/expiry.ts";
 import type { OpenCounter } from "../../storage/transaction/open-counters.ts";
 import { changedTo, nextRevision } from "../../storage/transaction/results.ts";
 import type {
@@ -153,6 +155,20 @@ export class EntryState implements LimitView, LimitWriter {
     const hold = until > this.time ? { key, at: until, hold: { id, by } } : undefined;
     if (counter.exists)
       this.#transaction.writeSet.putId(counter, id, { isPresent: hold !== undefined, hold });
+  }
+
+  releaseHold(key: string, id: string): void {
+    const counter = this.#open(key);
+    const hold = defined(this.#transaction.writeSet.id(counter, id).hold, "limit: a released ID is held");
+    releaseHold(this.#transaction, counter, hold, nextRevision(this.#transaction, counter, this.#base));
+    this.#results.push(changedTo(this.#transaction, counter));
+  }
+
+  markEstimates(name: string): void {
+    const { workingSet, totals } = this.#transaction;
+    const rules = workingSet.rows(RULES);
+    const policy = defined(rules.policy(name), "limit: an estimate has a policy");
+    rules.putPolicy(totals, name, { ...policy, hasEstimates: true });
   }
 
   putRow(set: string, id: string, fields: Wire): void {

@@ -56,6 +56,10 @@ export interface LimitWriter extends RowWriter {
   putEvent(key: string, event: NewEvent, by: bigint): void;
   /** Changes a hold, but not the counter's value. A hold that is already due is removed. */
   putHold(key: string, hold: Slot, by: bigint): void;
+  /** Undoes a hold, and forgets its ID. */
+  releaseHold(key: string, id: string): void;
+  /** Sets `Policy.hasEstimates`. */
+  markEstimates(policy: string): void;
   /** Counts a call without an event. Call this after `putCounter`. */
   addToLabels(key: string, labels: Labels, by: bigint): void;
   putBudget(owner: PolicySubject, budget: Budget): void;

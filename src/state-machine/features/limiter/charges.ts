@@ -19,6 +19,7 @@ import { DECREMENTED_PERIOD } from "../direct-writes/guards.ts";
 import { refuseNameless } from "../events/event-rules.ts";
 import { Block } from "./block.ts";
 import { CallBudgets, usesLabels } from "./call-budgets.ts";
+import { ESTIMATES_SUFFIX, withEstimates } from "./estimates.ts";
 import { chooseCandidate, periodKeys } from "./legacy/period-target.ts";
 import { WeightedWindow } from "./legacy/weighted-window.ts";
 import { findEvent } from "./limit-events.ts";
@@ -42,7 +43,7 @@ const NO_REFUND: CommandRefusal = {
   code: "INVALID_BODY",
   detail: "A concurrency limit takes no negative cost. Release the slot instead.",
 };
-const NO_USAGE: CommandRefusal = {
+export const NO_USAGE: CommandRefusal = {
   code: "INVALID_BODY",
   detail: "Usage is recorded in periods, and this policy has a window.",
 };
@@ -87,6 +88,7 @@ export function hasPeriods({ periods, proposal }: Limit): boolean {
 export function counterKeys(limit: Limit): string[] {
   const key = limitKey(limit);
   if (limit.proposal !== undefined) return [keyInPeriod(key, limit.proposal)];
+  if (limit.intent !== undefined) return [key + WINDOW_SUFFIX, key + ESTIMATES_SUFFIX];
   if (limit.periods === undefined) return ["policy" in limit ? key + WINDOW_SUFFIX : key];
   const { candidates, others = [] } = limit.periods;
   const keys: string[] = [];
@@ -112,7 +114,8 @@ export function findUsageRules(
     if (limit.reserved !== undefined) {
       const isFirst = limits.findIndex(({ event }) => event === limit.event) === position;
       if (mayHaveHolds || isFirst) return { refusal: MISPLACED_EXCESS, position };
-    } else if (!hasPeriods(limit) && !mayHaveHolds) return { refusal: NO_USAGE, position };
+    } else if (!hasPeriods(limit) && !mayHaveHolds && limit.intent === undefined)
+      return { refusal: NO_USAGE, position };
     for (const proposal of [limit.proposal, limit.running])
       if (owner && proposal && !new SubjectPeriods(view, owner).adopt(proposal))
         return { refusal: POLICY_CHANGED, position };
@@ -143,8 +146,11 @@ export function openCharge(
 ): Charge | CommandRefusal {
   const found = earlier !== undefined && isCurrent(earlier, rules) ? earlier : findRule(view, rules, limit);
   if ("code" in found) return found;
-  const charge = openMeter(view, limit, found);
-  const blockMs = found.owner?.policy.settings.blockMs;
+  const policy = found.owner?.policy;
+  const opened = openMeter(view, limit, found);
+  const mayHaveEstimates = policy?.settings.windowMs !== undefined && (policy.hasEstimates ?? limit.intent);
+  const charge = mayHaveEstimates && !("code" in opened) ? withEstimates(view, policy, opened) : opened;
+  const blockMs = policy?.settings.blockMs;
   if (blockMs === undefined || "code" in charge) return charge;
   return { block: new Block(view, limitKey(limit), blockMs), ...charge };
 }

@@ -2,11 +2,12 @@
 
 import { findReplaced, mergeLabels } from "../../labels.ts";
 import type { Draft } from "../../storage/encoding/wire.ts";
-import type { RuleRows } from "../../storage/rules/rule-rows.ts";
+import { RULES, type RuleRows } from "../../storage/rules/rule-rows.ts";
 import { EXPIRY_PASSED } from "../../storage/transaction/results.ts";
-import type { CommandRefusal } from "../../storage/transaction/transaction.ts";
-import type { EventResult, Verdict } from "../../types.ts";
+import { type CommandRefusal, refused, type Transaction } from "../../storage/transaction/transaction.ts";
+import type { EventResult, Outcome, Verdict } from "../../types.ts";
 import { clampToInt64 } from "../../validate.ts";
+import { EntryState } from "../books/entry-state.ts";
 import type { Change, LimitView } from "../books/view.ts";
 import { CLOCK_SKEW } from "../counters/period-choice.ts";
 import { heldUnder, recordedUnder, repeatedEvent, usedId } from "../events/events.ts";
@@ -67,6 +68,15 @@ export function decide(view: LimitView, rules: RuleRows, check: Check, found?: F
   return count(view, charges, check, step);
 }
 
+/** Decides a check of a log entry, and stores its changes. See {@link decide} for `found`. */
+export function applyCheck(transaction: Transaction, check: Check, found?: FoundRule): Outcome {
+  const state = new EntryState(transaction);
+  const decision = decide(state, transaction.workingSet.rows(RULES), check, found);
+  if ("refusal" in decision) return refused(decision.refusal, decision.position);
+  const results = state.store(decision.changed);
+  return { kind: "done", results, verdicts: decision.verdicts, time: state.time, replayed: false };
+}
+
 /** Finds the rule and the meter of each limit, and refuses limits that cannot be checked together or with this hold. */
 function openCharges(view: LimitView, rules: RuleRows, check: Check, found?: FoundRule): Charge[] | Refused {
   const charges: Charge[] = [];
@@ -83,7 +93,18 @@ function openCharges(view: LimitView, rules: RuleRows, check: Check, found?: Fou
   }
   if (takesSeats(view, check) && !charges.every(hasSlots))
     return { refusal: ONLY_SLOTS, position: charges.findIndex((charge) => !hasSlots(charge)) };
-  return charges;
+  return check.hold !== undefined && charges.some(isEstimate) ? charges.map(withFinalCost) : charges;
+}
+
+function isEstimate({ limit }: Charge): boolean {
+  return limit.intent === "estimate";
+}
+
+/** Beside an estimate, a fixed window counts its cost at once, as the other rate limits do, and so stores no ID. */
+function withFinalCost(charge: Charge): Charge {
+  const { event, meter } = charge;
+  const isWindow = event !== undefined && !event.hasPeriod && meter.windowMs !== undefined;
+  return isWindow && !isEstimate(charge) ? { ...charge, event: undefined } : charge;
 }
 
 function takesSeats({ behavior }: LimitView, { hold }: Check): boolean {
@@ -107,14 +128,15 @@ function chooseStep(
   return step === "settlement" && view.behavior.keepsSeats && !charges.some(hasExpiringHold) ? "new" : step;
 }
 
-/** A reservation is repeated only as it is held. If it has lost the hold of a quota, it is new, so that it is billed. */
+/** A reservation is repeated only as it is held. If it has lost an estimate or the hold of a quota, it is new, so that it is counted. */
 function repeatHold({ behavior }: LimitView, charges: readonly Charge[]): ReturnType<typeof classifyCall> {
   const ignoresWindows = behavior.countsAttempts && charges.some(({ event }) => event?.hasPeriod);
   const recorded = charges.findIndex(
     ({ event }) => event?.state === "recorded" && (event.hasPeriod || !ignoresWindows),
   );
   if (recorded >= 0) return { refusal: usedId(undefined), position: recorded };
-  if (charges.some(({ event }) => event?.state === "free" && event.hasPeriod)) return "new";
+  if (charges.some((one) => one.event?.state === "free" && (one.event.hasPeriod || isEstimate(one))))
+    return "new";
   for (const [position, { limit, event }] of charges.entries()) {
     const held = event?.state === "held" ? event.hold?.hold?.by : limit.cost;
     if (held !== limit.cost) return { refusal: usedId(held), position };

@@ -40,7 +40,7 @@ export function findEvent<Target extends Pick<CounterTarget, "key" | "period">>(
   );
 }
 
-const NO_COUNTER: CommandRefusal = {
+export const NO_COUNTER: CommandRefusal = {
   code: "INVALID_BODY",
   detail: "Sliding windows and buckets have no events or holds. Add a limit with a period or a fixed window.",
 };

@@ -3,7 +3,7 @@
  * in `store`. All arithmetic is in integers, so no rate is rounded.
  */
 
-import { divideUp, greater, lesser } from "../../../base/index.ts";
+import { divideUp, greater, INT64_MAX, lesser } from "../../../base/index.ts";
 import type { Behavior } from "../../behavior.ts";
 import { EXPIRY_MS_MAX } from "../../storage/encoding/fields.ts";
 import type { Rule } from "../../storage/rules/types.ts";
@@ -46,6 +46,8 @@ export interface Call {
   readonly event: OpenEvent | undefined;
   /** Whether a fixed window holds the call until the window ends, because the caller may settle only the quota or the slot. */
   readonly holdsForWindow: boolean;
+  /** Whether the cost may fill a bucket beyond its capacity, as the settlement of an estimate may if the limit is enforced. */
+  readonly mayOwe?: boolean;
 }
 
 export interface Meter {
@@ -59,7 +61,7 @@ export interface Meter {
   /** See `Verdict`. */
   readonly extra?: bigint;
   readonly held?: bigint;
-  readonly counter?: string;
+  readonly counter?: string | undefined;
   readonly slot?: Slot | undefined;
   readonly resetAt: number | undefined;
   readonly hasSlots?: true;
@@ -85,6 +87,8 @@ export interface Meter {
   reportRefusal?(call: Call, amount: bigint): Change | undefined;
   /** Renews the event's hold. Without `until`, frees its slot. Returns undefined if nothing changes. */
   changeHold?(event: OpenEvent | undefined, until: number | undefined): Change | CommandRefusal | undefined;
+  /** Ends the event's hold, which must not have expired. */
+  cancel?(event: OpenEvent): Change;
   /** Records the ID of an event, and counts nothing. A repeat must have the amount `requested`. */
   remember?(event: OpenEvent, requested: bigint): void;
   /** Shows the usage as it was after an earlier event. The meter must not be stored afterwards. */
@@ -126,12 +130,12 @@ export abstract class RateMeter {
     return cost > this.capacity ? undefined : this.hasRoomAt(cost);
   }
 
-  take({ limit }: Call): undefined {
-    this.add(limit.cost);
+  take({ limit, mayOwe = false }: Call): undefined {
+    this.add(limit.cost, mayOwe);
   }
 
   protected abstract hasRoomAt(cost: bigint): number;
-  protected abstract add(cost: bigint): void;
+  protected abstract add(cost: bigint, mayOwe: boolean): void;
 }
 
 /** Keys have no control characters, so the rows of different keys and kinds cannot collide. */
@@ -194,8 +198,10 @@ export class Bucket extends RateMeter implements Meter {
   }
 
   /** A bucket that is not enforced overflows, so that enforcing it later blocks no subject for long. */
-  protected add(cost: bigint): void {
-    const highest = greater(this.#level, this.capacity * this.#unit);
+  protected add(cost: bigint, mayOwe: boolean): void {
+    // A bucket whose rate is 0 would never drain its debt.
+    const brim = mayOwe && this.#rate > 0n ? INT64_MAX : this.capacity;
+    const highest = greater(this.#level, brim * this.#unit);
     this.#level = lesser(highest, greater(0n, this.#level + cost * this.#unit));
     if (cost !== 0n && this.#max > 0n) this.#rate = this.#max;
   }

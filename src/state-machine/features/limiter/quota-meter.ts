@@ -12,7 +12,7 @@ import { Customer, type Effects, LEDGER_ONLY } from "../books/customer.ts";
 import { readSharing } from "../books/read-balance.ts";
 import { periodKey } from "../books/subject-periods.ts";
 import type { Change, LimitView, LimitWriter, NewEvent } from "../books/view.ts";
-import { type Call, CounterMeter } from "./meters.ts";
+import { type Call, CounterMeter, type OpenEvent } from "./meters.ts";
 
 interface Quota {
   readonly key: string;
@@ -190,6 +190,10 @@ export class QuotaMeter extends CounterMeter {
     if (event.heldUntil === undefined) this.#balance.record(by, this.#usedAt, reservedAt, this.#reserved);
     this.#reserved = undefined;
     return by;
+  }
+
+  cancel({ id }: OpenEvent): Change {
+    return { store: (writer) => writer.releaseHold(this.key, id) };
   }
 
   override rewind(record: EventRecord): void {

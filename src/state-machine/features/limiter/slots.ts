@@ -24,7 +24,7 @@ export function isForever(hold: Expiry | undefined): boolean {
 /* The state machine applies these times, so they must be the same on all nodes. */
 const DEFAULT_SLOT_HOLD: Expiry = { afterMs: 60_000 };
 /** A call can end at any time, so a refused caller should not wait for the holds to expire. */
-const RETRY_MS = 1_000;
+export const RETRY_MS = 1_000;
 
 /** Whether the check ends the call, and so frees its slot instead of taking one. */
 function endsCall({ event, check: { hold, isUsage }, step }: Call): boolean {
@@ -87,6 +87,11 @@ export class SlotMeter implements Meter {
   changeHold(event: OpenEvent | undefined, until: number | undefined): Change | CommandRefusal {
     if (until !== undefined && event?.state === "free") return NOT_HELD;
     this.#renew(until ?? this.#view.time);
+    return this;
+  }
+
+  cancel(): Change {
+    this.#renew(this.#view.time);
     return this;
   }
 

@@ -49,7 +49,19 @@ interface LimitBase {
   readonly lacksAmount?: true | undefined;
   /** For usage in a sliding window or a bucket: the part of `cost` that its reservation has counted. */
   readonly reserved?: bigint | undefined;
+  /** Only a policy's limit has one. */
+  readonly intent?: Intent | undefined;
 }
+
+/**
+ * - `estimate`, in a reservation: a rate limit holds `cost` until the settlement, as a quota does, instead of counting it at once.
+ * - `settle`, in usage: a rate limit replaces the ID's estimate with `cost`. Other limits ignore these two.
+ * - `cancel`, in usage: ends the ID's estimate, its hold in a quota or its slot, records nothing, and leaves the ID free.
+ */
+export type Intent = (typeof INTENTS)[number];
+
+/** The log stores the index. */
+export const INTENTS = ["estimate", "settle", "cancel"] as const;
 
 interface PolicyLimit extends LimitBase, NamedSubject {
   readonly policy: string;

@@ -2,7 +2,7 @@
  * Policies and overrides, as MessagePack. The policies form one set, and are all in memory from their first use. The
  * overrides of each lineage form another.
  *
- *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?, plans?, hasGrants?, replanned?, erased?, hasBudgets?, [listing ...]?]   see rules/codec.ts for the settings
+ *     policy    [id, settings, [calendar ...], overrides, hasSubjectCalendars, [closing ...], past?, plans?, hasGrants?, replanned?, erased?, hasBudgets?, [listing ...]?, hasEstimates?]   see rules/codec.ts for the settings
  *     override  [[calendar ...], settings?, newPeriod?, policy?, assignedZone?, assignedAnchor?]   the ID of the policy, unless it is the lineage
  */
 
@@ -183,6 +183,7 @@ function encodePolicy(policy: Policy): wire.Wire {
     policy.erased,
     policy.hasBudgets,
     policy.listings && LISTINGS.encode(policy.listings),
+    policy.hasEstimates,
   ]);
   return [id, encodePolicySettings(settings), calendars, overrides, hasSubjectCalendars, closings, ...rest];
 }
@@ -202,6 +203,7 @@ function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
     erased,
     hasBudgets,
     listings,
+    hasEstimates,
   ] = wire.unpackArray(bytes);
   return {
     name,
@@ -218,6 +220,7 @@ function decodePolicy(name: string, [bytes]: [Uint8Array]): Policy {
     ...(wire.isSet(erased) && { erased: wire.decodeCount(erased) }),
     ...(hasBudgets === true && { hasBudgets }),
     ...(wire.isSet(listings) && { listings: LISTINGS.decode(listings) }),
+    ...(hasEstimates === true && { hasEstimates }),
   };
 }
 

@@ -89,6 +89,8 @@ export interface Policy {
   readonly hasGrants?: boolean;
   /** Whether any subject has had a budget. */
   readonly hasBudgets?: true;
+  /** Whether the rate limit has ever held an estimate. The checks of other policies look for none. */
+  readonly hasEstimates?: true;
   /** When a plan that had subjects last gained or lost this policy, from cluster version 7. */
   readonly replanned?: Stamp;
   /**

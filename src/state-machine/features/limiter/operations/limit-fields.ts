@@ -1,15 +1,16 @@
 /** The fields of a check's limits, and the validation, size, fingerprint, cluster version and encoding that follow from them. */
 
+import { ESTIMATES_VERSION } from "../../../../base/index.ts";
 import { badId } from "../../../storage/encoding/fields.ts";
 import { decodeRequestedLabels } from "../../../storage/encoding/label-codec.ts";
 import * as wire from "../../../storage/encoding/wire.ts";
 import { MalformedBytes, type Wire } from "../../../storage/encoding/wire.ts";
 import { LABEL_BYTES_MAX } from "../../../storage/event-log/subtotals.ts";
-import { decodeMax, decodeSubject } from "../../../storage/rules/codec.ts";
+import { decodeChoice, decodeMax, decodeSubject } from "../../../storage/rules/codec.ts";
 import { sumBytes } from "../../../storage/transaction/definition.ts";
 import { utf8Bytes } from "../../../validate.ts";
 import { decodeProposal, encodeProposal, proposalBytes } from "../../billing/proposal-codec.ts";
-import type { Limit, ResolvedPeriods } from "../types.ts";
+import { INTENTS, type Limit, type ResolvedPeriods } from "../types.ts";
 
 type Fields = Extract<Limit, { policy: string }> & Extract<Limit, { key: string }>;
 type FieldName = keyof Fields;
@@ -156,6 +157,17 @@ const FIELDS: { readonly [Name in FieldName]: Field<NonNullable<Fields[Name]>> }
       encode: (labels, previous) => labels === previous?.labels || labels,
       decode: (value, _, previous) =>
         (value === true && previous?.labels) || wire.decodeOptional(value, decodeRequestedLabels),
+    },
+  },
+  intent: {
+    problem: "none",
+    bytes: "fixed",
+    fingerprint: { pass: 2, part: (intent) => ` ${intent}` },
+    version: ESTIMATES_VERSION,
+    wire: {
+      form: "extension",
+      encode: (intent) => INTENTS.indexOf(intent),
+      decode: (value) => wire.decodeOptional(value, (index) => decodeChoice(index, INTENTS)),
     },
   },
 };

@@ -2,14 +2,14 @@
  * Checks limits, and counts their costs if all allow the call.
  *
  *     [18, [limit ...], resets?, [event ...]?, hold?, isUsage?]
- *     [32, [limit ...], resets?, [event ...]?, hold?, isUsage?, [[proposal?, ifClosed?, running?, address?, label?, labels?] ...], isRelease?]   see billing/proposal-codec.ts
+ *     [32, [limit ...], resets?, [event ...]?, hold?, isUsage?, [[proposal?, ifClosed?, running?, address?, label?, labels?, intent?] ...], isRelease?]   see billing/proposal-codec.ts
  *               A proposal or labels of `true` repeat those of the previous limit.
  *               Both tags can have a ninth and a tenth field, [lacksAmount ...] and [reserved ...].
  *     limit     [cost, at?, periods?, policy, subject] or [cost, at?, periods?, key, per?, ...rule]
  *     periods   [serial, from, until, [name, from, until, calendar, mayCollide] ...]   the candidates, then the others
  */
 
-import { BODY_BYTES_MAX, greater, LIMITS_MAX, memoizeLatest, USAGE_MAX } from "../../../../base/index.ts";
+import { BODY_BYTES_MAX, LIMITS_MAX, memoizeLatest, USAGE_MAX } from "../../../../base/index.ts";
 import {
   badKey,
   decodeExpiry,
@@ -28,7 +28,6 @@ import {
   decodeSubject,
   encodeRule,
 } from "../../../storage/rules/codec.ts";
-import { RULES } from "../../../storage/rules/rule-rows.ts";
 import { CALENDARS_MAX, ruleProblem } from "../../../storage/rules/rules.ts";
 import {
   type Access,
@@ -38,16 +37,16 @@ import {
   sumBytes,
   tupleCodec,
 } from "../../../storage/transaction/definition.ts";
-import { refused, type Transaction } from "../../../storage/transaction/transaction.ts";
-import type { Changed, Outcome } from "../../../types.ts";
+import type { Transaction } from "../../../storage/transaction/transaction.ts";
+import type { Outcome } from "../../../types.ts";
 import { utf8Bytes } from "../../../validate.ts";
-import { EntryState } from "../../books/entry-state.ts";
 import { catchUpSubject } from "../../plans/assignments.ts";
-import { counterKeys, type FoundRule, findUsageRules, openCharge } from "../charges.ts";
-import { decide } from "../check.ts";
+import { counterKeys } from "../charges.ts";
+import { applyCheck } from "../check.ts";
 import { dateOlderList } from "../listed-labels.ts";
 import { recordResets } from "../resets.ts";
 import { type CandidatePeriod, type Check, type Limit, limitKey, type ResolvedPeriods } from "../types.ts";
+import { recordUsage } from "../usage-events.ts";
 import {
   appendFieldParts,
   decodeColumns,
@@ -97,7 +96,8 @@ export const LIMIT: Definition<CheckLimits> = {
   keysRead: ({ limits }) => limits.flatMap(counterKeys),
   writesKeysRead: true,
   addsRows: ({ limits, change }) =>
-    change === undefined && limits.some(({ cost, event }) => cost > 0n || event !== undefined),
+    change === undefined &&
+    limits.some(({ cost, event, intent }) => intent !== "cancel" && (cost > 0n || event !== undefined)),
   needs: (check) => check.limits.map((limit) => neededAccess(limit, check)),
   apply: applyLimits,
 };
@@ -188,7 +188,23 @@ function encodeIds(limits: readonly Limit[]): Wire {
   return limits.map(({ event }) => (event === undefined ? null : wire.wireString(event)));
 }
 
-function decodeCheck([
+function decodeCheck(fields: readonly unknown[]): CheckLimits {
+  const check = decodeFields(fields);
+  for (const limit of check.limits)
+    if (limit.intent !== undefined && !fitsIntent(check, limit))
+      throw new MalformedBytes(`a limit cannot have the intent ${limit.intent}`);
+  return check;
+}
+
+function fitsIntent({ hold, change, isUsage }: Check, limit: Limit): boolean {
+  const { intent, event, cost, lacksAmount, reserved } = limit;
+  if (!("policy" in limit) || event === undefined || cost < 0n || (lacksAmount ?? reserved) !== undefined)
+    return false;
+  if (intent === "estimate") return hold !== undefined && change === undefined;
+  return isUsage === true && (intent === "settle" || cost === 0n);
+}
+
+function decodeFields([
   tag,
   list,
   resets,
@@ -291,103 +307,5 @@ function applyLimits(transaction: Transaction, check: CheckLimits): Outcome {
   }
   if (check.resets === true)
     return recordResets(transaction, check.limits, () => applyCheck(transaction, check));
-  if (check.isUsage !== true) return applyCheck(transaction, check);
-  const { time } = transaction.totals;
-  const { limits } = check;
-  // For a single event in its own period, `applyCheck` covers every test of `findUsageRules`, and a refusal stores nothing.
-  const isSingle =
-    limits.length === 1 &&
-    limits[0]?.proposal !== undefined &&
-    (limits[0].running ?? limits[0].reserved) === undefined;
-  const single = isSingle ? applyCheck(transaction, check) : undefined;
-  if (single?.kind === "done") return { kind: "done", results: [], parts: [single], time, replayed: false };
-  const found = findUsageRules(new EntryState(transaction), transaction.workingSet.rows(RULES), limits);
-  if ("refusal" in found) return refused(found.refusal, found.position);
-  const parts = single ? [single] : recordEach(transaction, limits, found);
-  return { kind: "done", results: [], parts, time, replayed: false };
-}
-
-/** The state of one event's settlement, after the earlier limits of its request. */
-interface Settlement {
-  /**
-   * `first`: a limit has newly recorded the event, or freed its slot. `repeat`: limits have been checked, and none has.
-   * `unknown`: no limit that could recognize a repeat has been checked.
-   */
-  state: "unknown" | "first" | "repeat";
-  /** The event's fixed windows that no longer have its hold. */
-  readonly endedWindows: Limit[];
-}
-
-/** Records the limits in order. A limit with `reserved` is an excess, which depends on the earlier limits of its event. */
-function recordEach(
-  transaction: Transaction,
-  limits: readonly Limit[],
-  rules: readonly FoundRule[],
-): Outcome[] {
-  if (limits.every(({ reserved }) => reserved === undefined))
-    return limits.map((limit, at) => applyCheck(transaction, { limits: [limit], isUsage: true }, rules[at]));
-  const settlements = new Map<string | undefined, Settlement>();
-  return limits.map((limit) => {
-    const settlement: Settlement = settlements.get(limit.event) ?? { state: "unknown", endedWindows: [] };
-    settlements.set(limit.event, settlement);
-    return limit.reserved === undefined
-      ? recordAndTrack(transaction, limit, settlement)
-      : recordExcess(transaction, limit, limit.reserved, settlement);
-  });
-}
-
-/** Records the event in one limit, and adds what the result shows to `settlement`. */
-function recordAndTrack(transaction: Transaction, limit: Limit, settlement: Settlement): Outcome {
-  const part = applyCheck(transaction, { limits: [limit], isUsage: true });
-  const verdict = part.kind === "done" ? part.verdicts?.[0] : undefined;
-  const isFirst = verdict?.event?.isDuplicate === false || verdict?.slot?.until === transaction.totals.time;
-  const isEndedWindow = verdict?.counter !== undefined && verdict.event === undefined;
-  if (isEndedWindow) settlement.endedWindows.push(limit);
-  else if (isFirst) settlement.state = "first";
-  else if (settlement.state === "unknown") settlement.state = "repeat";
-  return part;
-}
-
-/**
- * Sliding windows and buckets store no IDs, so an excess counts only in the request that settles its event. A fixed window
- * forgets an ID when the window or the hold ends. If nothing else can tell a repeat, the excess counts, because calls often
- * outlast a window, and the running window remembers the ID.
- */
-function recordExcess(
-  transaction: Transaction,
-  limit: Limit,
-  reserved: bigint,
-  settlement: Settlement,
-): Outcome {
-  const mustRemember = transaction.behavior.remembersExcess && settlement.state === "unknown";
-  const windows = mustRemember ? settlement.endedWindows.splice(0) : [];
-  const remembered = windows.flatMap((window) => rememberId(transaction, window));
-  const isDuplicate = settlement.state === "repeat";
-  const by = isDuplicate ? 0n : greater(0n, limit.cost - reserved);
-  const excess = { ...limit, cost: by, event: undefined, at: undefined };
-  const part = applyCheck(transaction, { limits: [excess], isUsage: true });
-  if (part.kind !== "done") return part;
-  const event = { isHeld: false, isDuplicate, by, at: undefined };
-  return {
-    ...part,
-    results: [...remembered, ...part.results],
-    verdicts: (part.verdicts ?? []).map((one) => ({ ...one, event })),
-  };
-}
-
-/** Records the event's ID in a fixed window, with the amount 0. Returns the counter if it has changed. */
-function rememberId(transaction: Transaction, window: Limit): readonly Changed[] {
-  const state = new EntryState(transaction);
-  const charge = openCharge(state, transaction.workingSet.rows(RULES), window);
-  if ("code" in charge || charge.event?.state !== "free") return [];
-  charge.meter.remember?.(charge.event, window.cost);
-  return state.store([charge.meter]);
-}
-
-function applyCheck(transaction: Transaction, operation: Check, found?: FoundRule): Outcome {
-  const state = new EntryState(transaction);
-  const decision = decide(state, transaction.workingSet.rows(RULES), operation, found);
-  if ("refusal" in decision) return refused(decision.refusal, decision.position);
-  const results = state.store(decision.changed);
-  return { kind: "done", results, verdicts: decision.verdicts, time: state.time, replayed: false };
+  return check.isUsage === true ? recordUsage(transaction, check) : applyCheck(transaction, check);
 }
