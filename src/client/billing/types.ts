@@ -14,7 +14,11 @@ export interface UsageEvent {
    * `at`. Give it the `label` and the `labels` of its event.
    */
   readonly by?: Int64;
-  /** For a sliding window or a bucket: the reserved cost, above which `by` counts. An earlier event of the list must settle the ID. */
+  /** For a rate limit: `by` replaces the ID's estimate. */
+  readonly settle?: boolean;
+  /** Instead of `by`: ends the ID's estimate, its hold in a quota or its slot, and leaves the ID free for a retry. */
+  readonly cancel?: boolean;
+  /** For a sliding window or a bucket: the reserved `cost`, above which `by` counts. An earlier event of the list must settle the ID. */
   readonly reserved?: Int64;
   /**
    * The ID under which the event counts once. It settles the reservation that has the same ID. For the measure `distinct`, this is
