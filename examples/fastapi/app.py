@@ -18,7 +18,7 @@ def create_summary(
     text: Annotated[str, Body()],
     max_words: Annotated[int, Body(ge=1, le=10_000)],
 ) -> dict[str, str]:
-    with raftally.reserve(customer, {"api": 1, "jobs": 1, "words": max_words}) as call:
+    with raftally.reserve(customer, {"api": 1, "jobs": 1}, estimates={"words": max_words}) as call:
         words = services.summarize(text, max_words)
         call.settle(words=len(words), label="summary", if_closed="current")
     return {"id": call.event, "summary": " ".join(words)}

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from test_reservations import COSTS, FREED, remaining
 
-from raftally import AsyncClient, Client, NotBilled, Refused
+from raftally import AsyncClient, Client, Refused
 from raftally.testing import Node
 
 HELD = {"api": 19, "jobs": 1, "tokens": 60}
@@ -27,18 +27,40 @@ def test_a_detached_reservation_outlasts_its_block(client: Client, node: Node, n
 
 
 def test_the_ticket_has_the_format_of_the_typescript_client(client: Client) -> None:
-    with client.reserve(17, {"tokens": 4, "jobs": 1, "sliding": 2}, event="job") as call:
+    with client.reserve(
+        17, {"tokens": 4, "jobs": 1, "sliding": 2}, estimates={"api": 3}, event="job"
+    ) as call:
         quota = call.result["limits"][0]
         limits = [
             {"policy": "tokens", "by": "4", "kind": "period", "key": quota["key"], "at": quota["at"]},
             {"policy": "jobs", "by": "1", "kind": "slot"},
-            {"policy": "sliding", "by": "2", "kind": "rate"},
+            {"policy": "sliding", "by": "2", "kind": "rate", "reservedAs": "cost"},
+            {"policy": "api", "by": "3", "kind": "rate", "reservedAs": "estimate"},
         ]
         assert call.ticket == {
             "event": "job",
             "hold": "1m",
             "limits": [{**one, "subject": "17"} for one in limits],
         }
+
+
+@pytest.mark.parametrize("is_settled", [True, False])
+def test_a_ticket_of_release_4_leaves_its_rate_limits_alone(
+    client: Client, name: str, is_settled: bool
+) -> None:
+    with client.reserve(name, {**COSTS, "sliding": 2}) as call:
+        ticket: Any = call.detach("5m")
+    window, _, _, sliding = ticket["limits"]
+    del window["reservedAs"], sliding["reservedAs"]
+    window.update(kind="window", key=call.result["limits"][0]["key"])
+    job = client.reservation(ticket)
+    job.renew()
+    if is_settled:
+        assert job.settle(api=5, sliding=9, tokens=25).keys() == {"jobs", "tokens"}
+    else:
+        job.cancel()
+    assert remaining(client, name) == {**FREED, "tokens": 75 if is_settled else 100}
+    assert client.limit("sliding", name, cost=0)["used"] == 2
 
 
 @pytest.mark.anyio
@@ -64,12 +86,11 @@ def test_settling_0_frees_the_id_and_each_attempt_counts(client: Client, name: s
     assert remaining(client, name) == {"api": 17, "jobs": 2, "tokens": 75}
 
 
-def test_settling_0_gives_the_rate_limits_their_amounts(client: Client, node: Node, name: str) -> None:
+def test_settling_0_gives_the_rate_limits_their_amounts(client: Client, name: str) -> None:
     for _ in range(2):
-        with client.reserve(name, {"tokens": 40, "api": 5, "sliding": 1}, event="job") as call:
+        with client.reserve(name, estimates={"tokens": 40, "api": 5, "sliding": 1}, event="job") as call:
             results = [call.settle(tokens=0, api=2, sliding=4) for _ in range(2)]
-        assert [one["sliding"]["status"] for one in results] == ["counted", "duplicate"]
-        node.advance("1s")
+        assert [one["sliding"]["status"] for one in results] == ["counted", "ignored"]
     assert client.limit("sliding", name, cost=0)["used"] == 8
     assert remaining(client, name) == {"api": 16, "jobs": 2, "tokens": 100}
 
@@ -80,6 +101,8 @@ def test_a_missing_amount_counts_nothing(client: Client, name: str) -> None:
         with pytest.raises(Refused, match="INVALID_BODY"):
             count(name, missing)
     assert client.get(name) is None
+    with pytest.raises(Refused, match="estimate must be an integer"):
+        client.limit("tokens", name, estimate=missing, event="a", hold="1m")
 
 
 def test_a_retry_renews_a_hold_that_is_left(client: Client, node: Node, name: str) -> None:
@@ -89,24 +112,6 @@ def test_a_retry_renews_a_hold_that_is_left(client: Client, node: Node, name: st
     with client.reserve(name, COSTS, event="job", hold="5m"):
         node.advance("2m")
         assert remaining(client, name) == HELD
-
-
-def test_a_sliding_window_counts_an_excess_once_and_refunds_nothing(client: Client, name: str) -> None:
-    with client.reserve(name, {"jobs": 1, "sliding": 2}) as call:
-        assert [call.settle(sliding=9)["sliding"]["status"] for _ in range(2)] == ["counted", "duplicate"]
-    with client.reserve(name, {"jobs": 1, "sliding": 2}) as call:
-        call.settle(sliding=1)
-    assert client.limit("sliding", name, cost=0)["used"] == 11
-
-
-@pytest.mark.parametrize("tokens", [30, 0])
-def test_a_refused_excess_leaves_the_call_billed(client: Client, name: str, tokens: int) -> None:
-    client.put_policy(name, max=9, window="1h", algorithm="bucket")
-    with pytest.raises(NotBilled) as error, client.reserve(name, {"tokens": 1, name: 1}) as call:
-        client.delete_policy(name)
-        call.settle({"tokens": tokens, name: 5})
-    assert [result.get("code") for result in error.value.results] == [None, "POLICY_NOT_FOUND"]
-    assert remaining(client, name)["tokens"] == 100 - tokens
 
 
 def test_lists_the_blocked_subjects(client: Client, name: str) -> None:

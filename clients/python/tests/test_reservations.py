@@ -97,10 +97,10 @@ def test_frees_credit(client: Client, name: str) -> None:
 @pytest.mark.parametrize("policy", COSTS)
 def test_a_single_policy(client: Client, name: str, policy: str) -> None:
     before = remaining(client, name)
-    with client.reserve(name, {policy: 2}):
+    with client.reserve(name, estimates={policy: 2}):
         assert remaining(client, name)[policy] == before[policy] - 2
     assert remaining(client, name) == before
-    with client.reserve(name, {policy: 2}) as call:
+    with client.reserve(name, estimates={policy: 2}) as call:
         call.settle({policy: 1})
     assert remaining(client, name)[policy] == before[policy] - (policy != "jobs")
 
@@ -118,13 +118,14 @@ def test_a_wrong_settlement_frees_the_hold(client: Client, name: str, arguments:
 def test_logs_usage_that_can_be_sent_later(node: Node, name: str, caplog: pytest.LogCaptureFixture) -> None:
     script = Script(deliver, refuse_connection)
     client = Client(node.url, transport=script, timeout=60, attempt_timeout=30)
-    with client.reserve(name, COSTS) as call:
+    with client.reserve(name, COSTS, estimates={"sliding": 9}) as call:
         client._timeout = 0.01
         with pytest.raises(Unavailable):
-            call.settle(tokens=7)
+            call.settle(tokens=7, sliding=3)
         script.faults, client._timeout = [deliver], 60
     node.client.record(**json.loads(caplog.messages[0].split("): ", 1)[1]))
     assert remaining(node.client, name) == {**FREED, "tokens": 93}
+    assert node.client.limit("sliding", name, cost=0)["remaining"] == 17
 
 
 @pytest.mark.anyio
@@ -145,12 +146,13 @@ async def test_a_long_block_renews(
 
             await until(is_renewed)
         assert remaining(node.client, name) == {"api": 20, "jobs": 1, "tokens": 60}
+        assert node.client.limit("sliding", name, cost=0)["held"] == 5
 
     if is_async:
-        async with aclient.reserve(name, COSTS, hold="1h") as held:
+        async with aclient.reserve(name, COSTS, estimates={"sliding": 5}, hold="1h") as held:
             await outlast(held.result["limits"][2]["key"])
     else:
-        with node.client.reserve(name, COSTS, hold="1h") as call:
+        with node.client.reserve(name, COSTS, estimates={"sliding": 5}, hold="1h") as call:
             await outlast(call.result["limits"][2]["key"])
     assert remaining(node.client, name) == {**FREED, "api": 20}
 
@@ -175,9 +177,9 @@ async def test_cancellation(
 
     async def work() -> None:
         with scope:
-            async with aclient.reserve(name, COSTS) as call:
+            async with aclient.reserve(name, COSTS, estimates={"sliding": 9}) as call:
                 await cancel_at("block")
-                await call.settle(tokens=7)
+                await call.settle(tokens=7, sliding=3)
 
     network.before = before
     task = asyncio.create_task(work())
@@ -185,3 +187,4 @@ async def test_cancellation(
     assert task.cancelled() or scope.cancelled_caught
     await aclient.aclose()
     assert remaining(client, name) == {**FREED, "tokens": 93 if moment == "settle" else 100}
+    assert client.limit("sliding", name, cost=0)["remaining"] == (17 if moment == "settle" else 20)

@@ -11,7 +11,8 @@ from ._errors import (
     Unavailable,
 )
 from ._items import AsyncItems, Items
-from ._reservation import AsyncReservation, Reservation, Ticket
+from ._reservation import AsyncReservation, Reservation
+from ._ticket import Ticket
 from ._webhooks import InvalidWebhook, WebhookMessage, verify_webhook
 
 __all__ = [

@@ -20,6 +20,11 @@ def is_concurrent(verdict: LimitVerdict) -> bool:
     return verdict["windowMs"] is None
 
 
+def is_rate_limit(verdict: LimitVerdict) -> bool:
+    """Whether the policy is a fixed window, a sliding window or a bucket."""
+    return not is_concurrent(verdict) and ("key" not in verdict or verdict["key"].endswith(":window"))
+
+
 def is_budget_refusal(verdict: LimitVerdict) -> bool:
     return "budget" in verdict and not verdict["budget"]["allowed"]
 
