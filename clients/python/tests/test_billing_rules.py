@@ -66,8 +66,8 @@ def test_an_omitted_amount_does_not_settle_a_hold(client: Client, name: str) -> 
     client.increment(name, -2, event="a", hold="1h")
     with pytest.raises(Refused, match="EVENT_CONFLICT"):
         client.increment(name, event="a")
-    assert client.increment(name, 1, event="a")["value"] == 1
-    assert client.increment(name, event="b")["value"] == 2
+    assert client.increment(name, -1, event="a")["value"] == -1
+    assert client.increment(name, event="b")["value"] == 0
 
 
 def test_only_a_duplicate_after_a_lost_response_is_retried(node: Node, name: str) -> None:

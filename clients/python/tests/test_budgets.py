@@ -169,7 +169,9 @@ def test_a_hold_cannot_be_resized_beyond_its_budget(client: Client, policy: str)
     assert raised.value.problem and raised.value.problem["budget"]["name"] == "project=web"
 
 
-def test_iter_usage_reads_all_parts_of_each_row(client: Client, policy: str) -> None:
+def test_iter_usage_reads_all_parts_of_each_row(client: Client, name: str) -> None:
+    policy = name
+    client.put_policy(policy, max=1000, per="month")
     # The row has only the beginning of this subject.
     subject = "long" * 200
     client.update_policy(policy, labels=None)

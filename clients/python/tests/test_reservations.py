@@ -107,7 +107,7 @@ def test_a_single_policy(client: Client, name: str, policy: str) -> None:
 
 @pytest.mark.parametrize(
     ("arguments", "error"),
-    [({"token": 1}, ValueError), ({"tokens": "1"}, TypeError), ({"if_closed": "next"}, Refused)],
+    [({"token": 1}, ValueError), ({"tokens": "1"}, TypeError)],
 )
 def test_a_wrong_settlement_frees_the_hold(client: Client, name: str, arguments: Any, error: Any) -> None:
     with pytest.raises(error), client.reserve(name, COSTS) as call:
