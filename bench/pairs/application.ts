@@ -5,16 +5,19 @@
 
 import { connect, type Socket } from "node:net";
 import { RedisConnection } from "../../chaos/index.ts";
+import { defined } from "../../src/base/index.ts";
 import { SUBJECTS } from "../application/job.ts";
 import { openLibrary } from "../application/libraries.ts";
 import { HttpCaller } from "../load/http-caller.ts";
 import { KEY_MARK, portOf } from "../load/http-work.ts";
 import { LOADS, type PairJob } from "./loads.ts";
+import { openMeteredCall } from "./metered-calls.ts";
 
 type Call = () => Promise<unknown>;
 
-const { name, clientModule, url, redisPort }: PairJob = JSON.parse(process.argv[2] ?? "");
-const { callers } = LOADS[name];
+const job: PairJob = JSON.parse(process.argv[2] ?? "");
+const { name, clientModule, url, redisPort } = job;
+const { callers, metered } = LOADS[name];
 
 const randomSubject = (): string => String(Math.floor(Math.random() * SUBJECTS));
 
@@ -51,7 +54,10 @@ async function openCallers(): Promise<readonly Call[]> {
   if (name === "plain")
     return each((at) => openHttp("POST", `/v1/counters/${name}:${KEY_MARK}/increment`, at));
   if (name === "read") return each((at) => openHttp("GET", `/v1/counters/${name}:${KEY_MARK}`, at));
-  const { call } = await openLibrary({ call: name, clientModule, urls: [url], name });
+  const call =
+    name === "settle" || name === "settle-sliding" || name === "cancel"
+      ? await openMeteredCall(job, defined(metered, "pairs: the load is metered"))
+      : (await openLibrary({ call: name, clientModule, urls: [url], name })).call;
   return each(() => () => call(randomSubject()));
 }
 

@@ -12,11 +12,17 @@ export interface Load {
   readonly policy?: PolicySettings;
   /** Set if the load leaves the counters unchanged. */
   readonly isRead?: true;
+  /** Set for the loads of metered-calls.ts. */
+  readonly metered?: { readonly algorithm: "fixed" | "sliding"; readonly fails: boolean };
 }
 
 const MONTHLY = { max: AMPLE, per: "month" } as const;
 
-export type LoadName = "limit" | "usage" | "reserve" | "lists" | "plain" | "read" | "incr";
+const METERED = { callers: 64, roundMs: 100, policy: MONTHLY } as const;
+
+export type LoadName =
+  | ("limit" | "usage" | "reserve" | "lists" | "plain" | "read" | "incr")
+  | ("settle" | "settle-sliding" | "cancel");
 
 export const LOADS: Readonly<Record<LoadName, Load>> = {
   limit: { callers: 64, roundMs: 12, policy: { max: AMPLE, window: `${WINDOW_SECONDS}s` } },
@@ -26,6 +32,9 @@ export const LOADS: Readonly<Record<LoadName, Load>> = {
   plain: { callers: 32, roundMs: 12 },
   read: { callers: 32, roundMs: 12, isRead: true },
   incr: { callers: 32, roundMs: 12 },
+  settle: { ...METERED, metered: { algorithm: "fixed", fails: false } },
+  "settle-sliding": { ...METERED, metered: { algorithm: "sliding", fails: false } },
+  cancel: { ...METERED, metered: { algorithm: "fixed", fails: true } },
 };
 
 /** The argument of the application process. The load's name is also that of its policy, and the prefix of its keys. */

@@ -89,8 +89,9 @@ export class Side {
 
   /** @throws {Error} if the counters do not add up to the acknowledged operations. */
   async checkCount(): Promise<void> {
-    const { callers, weight = 1, isRead } = LOADS[this.#name];
-    const expected = BigInt(isRead ? SUBJECTS : this.#rounds * callers * weight);
+    const { callers, weight = 1, isRead, metered } = LOADS[this.#name];
+    const counted = metered?.fails ? 0 : this.#rounds * callers * weight;
+    const expected = BigInt(isRead ? SUBJECTS : counted);
     const found = await sumBelow(this.#raftally, `${this.#name}:`);
     if (found !== expected)
       throw new Error(`${this.#name}: the counters add up to ${found} instead of ${expected}`);

@@ -286,6 +286,15 @@ export const RULES: readonly Rule[] = [
     putOwnPolicy(s, { measure: "peak" }),
     usage(s, { policy: s }),
   ]),
+  rule(
+    "a settled estimate",
+    { mixed: "UPGRADE_PENDING", after: "counted" },
+    (s) => [
+      ["POST /v1/limit", { policy: "rate", subject: s, estimate: 40, event: "e", hold: "1h" }],
+      usage(s, { policy: "rate", by: 3, settle: true }),
+    ],
+    ({ status }) => String(status),
+  ),
   rule("a deleted budget", "ok", (s) => [[`DELETE /v1/policies/quota/subjects/${s}/budgets/total`]]),
   rule("a webhook by a label's name", "ok", () => [
     ["PATCH /v1/webhooks/default", { groupBy: "labels.project" }],

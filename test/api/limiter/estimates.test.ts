@@ -1,5 +1,7 @@
 import { describe, expect, it, type TestContext } from "vitest";
+import { Metrics } from "../../../src/api/index.ts";
 import type { Fields } from "../kits/limit-kit.ts";
+import { MemoryService } from "../kits/memory-service.ts";
 import { UsageBench } from "../kits/usage-kit.ts";
 
 const MINUTE_MS = 60_000;
@@ -9,7 +11,12 @@ const TPM = { policy: "tpm", ...ACME };
 
 /** `tpm` allows 100 tokens a minute, and `rpm` three requests. `spend` is a quota, and `jobs` has two slots. */
 async function start({ onTestFinished }: TestContext, algorithm: string, settings: object = {}) {
-  const api = new UsageBench();
+  const metrics = new Metrics(new MemoryService(), {});
+  const api = new UsageBench({ metrics });
+  api.service.memberRefusalLogs = async () => ({
+    kind: "refusalLogs",
+    threads: [metrics.limits.refusals.find({ prefixes: [""], wanted: ["acme"] })],
+  });
   onTestFinished(() => api.service.telemetry.close());
   await api.put("tpm", { max: 100, window: "1m", algorithm, ...settings });
   await api.put("rpm", { max: 3, window: "1m", algorithm });

@@ -143,6 +143,8 @@ export interface Profile {
   readonly measures: boolean;
   /** With `billers`, the calls of plan-clients.ts have labels, and their subjects have budgets. */
   readonly budgets: boolean;
+  /** With `billers`, plan-clients.ts reserves, settles and cancels estimates in rate limits. */
+  readonly estimates: boolean;
   /** With `billers`, clients retry jobs, check seats, and set stock that has holds. */
   readonly jobs: boolean;
   /** With `billers`, the webhook is added this late, and posts its backlog concurrently to a receiver that seldom fails. */
@@ -252,6 +254,7 @@ export function drawProfile(prng: Prng, length: RunLength = drawLength(prng)): P
     dropsEvents: false,
     measures: false,
     budgets: false,
+    estimates: false,
     jobs: false,
     webhookAfterMs: 0,
     erasures: false,
@@ -427,6 +430,7 @@ export function withDrawnLimiters(prng: Prng, profile: Profile, seed: number): P
     dropsEvents: seed > HUNTING_SEEDS && seed % 7 === 5,
     measures: seed > 2 * HUNTING_SEEDS && seed % 5 === 0,
     budgets: seed > 2 * HUNTING_SEEDS && seed % 5 === 1,
+    estimates: seed > 2 * HUNTING_SEEDS && seed % 5 === 2,
     jobs: seed > HUNTING_SEEDS,
   };
 }

@@ -6,6 +6,7 @@ import type { Member, SnapshotMeta } from "../../../src/raft/index.ts";
 import { budgetsHold } from "../checkers/budgets-hold.ts";
 import { CommittedLog } from "../checkers/committed-log.ts";
 import { converged, isOne } from "../checkers/converges.ts";
+import { estimatesHold } from "../checkers/estimates-hold.ts";
 import { exactlyOnce } from "../checkers/exactly-once.ts";
 import { formatsFitCommands } from "../checkers/formats-fit-commands.ts";
 import { type ForwardingTrial, tryForwarding } from "../checkers/forwarded-writes-survive.ts";
@@ -300,6 +301,7 @@ export class World {
       watchers.push((payload, executions) => this.#billers.checker.applied(payload, executions));
     }
     if (this.profile.budgets) watchers.push(budgetsHold((name) => this.modelCases.add(name)));
+    if (this.profile.estimates) watchers.push(estimatesHold((name) => this.modelCases.add(name)));
     const reference: Reference = new Reference(this.#log, limits, watchers);
     return all([
       ...extra,

@@ -83,6 +83,7 @@ export const FEATURES: Readonly<Record<keyof Profile, Off>> = {
   dropsEvents: { dropsEvents: false },
   measures: { measures: false },
   budgets: { budgets: false },
+  estimates: { estimates: false },
   jobs: { jobs: false },
   webhookAfterMs: "size",
   erasures: { erasures: false },

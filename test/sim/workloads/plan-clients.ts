@@ -4,6 +4,7 @@ import { Prng } from "../../../src/base/index.ts";
 import type { Command, Operation, Outcome } from "../../../src/state-machine/index.ts";
 import { BudgetDrawer } from "../../state-machine/generators/budget-commands.ts";
 import { ClawbackDrawer } from "../../state-machine/generators/clawback-commands.ts";
+import { ESTIMATE_POLICIES, EstimateDrawer } from "../../state-machine/generators/estimate-commands.ts";
 import { JOB_POLICIES, JobDrawer } from "../../state-machine/generators/job-commands.ts";
 import { MeasureDrawer } from "../../state-machine/generators/measure-commands.ts";
 import { PlanDrawer } from "../../state-machine/generators/plan-commands.ts";
@@ -41,6 +42,7 @@ export class PlanClients {
   /** Shows that the cluster has version 12. A run lasts less than a day, so an earlier check would store the only period. */
   #hasRebilled = false;
   readonly #jobs: JobDrawer | undefined;
+  readonly #estimates: EstimateDrawer | undefined;
   /** The policies and plans that no response has confirmed yet. */
   readonly #missing: Set<Operation>;
   /** The cluster time of the latest result. */
@@ -63,7 +65,14 @@ export class PlanClients {
       ? new BudgetDrawer(new Prng(options.prng.between(1, 1e9)), STEP_MS)
       : undefined;
     this.#jobs = options.profile.jobs ? new JobDrawer(options.prng) : undefined;
-    this.#missing = new Set([...this.#drawer.setup(), ...(this.#jobs ? JOB_POLICIES : [])]);
+    this.#estimates = options.profile.estimates
+      ? new EstimateDrawer(new Prng(options.prng.between(1, 1e9)))
+      : undefined;
+    this.#missing = new Set([
+      ...this.#drawer.setup(),
+      ...(this.#jobs ? JOB_POLICIES : []),
+      ...(this.#estimates ? ESTIMATE_POLICIES : []),
+    ]);
   }
 
   start(): void {
@@ -96,6 +105,7 @@ export class PlanClients {
       this.#send(this.#slips.drawNamed(this.#time));
     if (this.#missing.size === 0) for (const one of this.#refusals?.draw() ?? []) this.#send(one);
     if (this.#jobs !== undefined && this.#missing.size === 0) this.#send(this.#jobs.draw(true));
+    if (this.#estimates !== undefined && this.#missing.size === 0) this.#send(this.#estimates.draw());
     if (this.#budgets !== undefined && this.#missing.size === 0)
       for (const one of this.#drawBudgeted(this.#budgets)) this.#send(one);
   }

@@ -476,6 +476,53 @@ export const extremeBudgetCommand: fc.Arbitrary<Command> = record(
   { idempotency: record({ kind: kind("key"), key }) },
 );
 
+const rateCall = { policy, subject, cost: size, event: fc.constantFrom("h", "h", "i") };
+const ending = fc.oneof(
+  record({ ...rateCall, intent: kind("settle") }),
+  record({ ...rateCall, cost: mostly(kind(0n), size), intent: kind("cancel") }),
+  record(rateCall, { intent: kind("estimate"), reserved: size }),
+);
+
+/** Estimates and their ends, mostly for the policy `p` and the subject `s`. */
+export const extremeEstimateCommand: fc.Arbitrary<Command> = record(
+  {
+    operation: fc.oneof(
+      {
+        weight: 3,
+        arbitrary: record({
+          kind: kind("limit"),
+          limits: fc.tuple(record({ ...rateCall, intent: mostly(kind("estimate"), kind("settle")) })),
+          hold: expiry(),
+        }),
+      },
+      {
+        weight: 3,
+        arbitrary: record({
+          kind: kind("limit"),
+          limits: fc.array(ending, { minLength: 1, maxLength: 3 }),
+          isUsage: yes,
+        }),
+      },
+      record({
+        kind: kind("limit"),
+        limits: fc.tuple(record(rateCall)),
+        change: kind("renew"),
+        hold: expiry(),
+      }),
+      record({ kind: kind("limit"), limits: fc.tuple(record({ policy, subject, cost: extremeInt64 })) }),
+      record({
+        kind: kind("override"),
+        policy,
+        subject,
+        settings: record({ max: size }, { enforce: fc.boolean() }),
+      }),
+      record({ kind: kind("resizeHold"), key: kind("p:s:estimates"), id: kind("h"), by: extremeInt64 }),
+      record({ kind: kind("add"), key: kind("p:s:estimates"), by: extremeInt64 }, { once: kind("h") }),
+    ),
+  },
+  { idempotency: record({ kind: kind("key"), key }) },
+);
+
 /** Mostly a few items, and sometimes one more than an operation may list. */
 function listOf<T>(one: fc.Arbitrary<T>): fc.Arbitrary<T[]> {
   const long = fc.tuple(one, fc.constantFrom(200, 201)).map(([value, length]) => Array(length).fill(value));

@@ -21,6 +21,7 @@ import { BUDGETED_SEEDS, withBudgets } from "../generators/budget-commands.ts";
 import { item } from "../generators/commands.ts";
 import { drawDrops } from "../generators/drop-commands.ts";
 import { resolveOperation, withErasures } from "../generators/erasure-commands.ts";
+import { withEstimates } from "../generators/estimate-commands.ts";
 import { MEASURED_SEEDS, withMeasures } from "../generators/measure-commands.ts";
 import { drawLimits, type MixedEntry, mixedHistory } from "../generators/mixed-commands.ts";
 import { REFUSING_SEEDS, withRefusals } from "../generators/refusal-commands.ts";
@@ -181,6 +182,10 @@ it("random histories of all operations give the same results whenever rows are f
     compare(seed, coverage);
   for (const seed of BUDGETED_SEEDS) compare(seed, coverage, withBudgets);
   expect(coverage.findMissing(TABLES.map(({ name }) => `table ${name}`)), "never compared").toEqual([]);
+});
+
+it("estimates give the same results whenever rows are flushed or evicted", () => {
+  for (const seed of BUDGETED_SEEDS.slice(0, 3)) compare(seed, new Coverage(), withEstimates);
 });
 
 it("refused calls store the same notices whenever rows are flushed or evicted", () => {

@@ -25,6 +25,7 @@ import { BUDGETED_SEEDS, withBudgets } from "../generators/budget-commands.ts";
 import { item } from "../generators/commands.ts";
 import { drawDrops } from "../generators/drop-commands.ts";
 import { resolveOperation, withErasures } from "../generators/erasure-commands.ts";
+import { withEstimates } from "../generators/estimate-commands.ts";
 import { MEASURED_SEEDS, withMeasures } from "../generators/measure-commands.ts";
 import {
   drawLimits,
@@ -296,4 +297,9 @@ it("distinct IDs and peaks give the same results whether background cleanup lags
   const coverage = new Coverage();
   for (const seed of MEASURED_SEEDS) compare(seed, coverage, withMeasures);
   expect(coverage.findMissing(MEASURED_USAGE).filter((name) => MEASURED_USAGE.includes(name))).toEqual([]);
+});
+
+it("estimates give the same results whether background cleanup lags or keeps up", () => {
+  const complete = BUDGETED_SEEDS.slice(0, 3).filter((seed) => compare(seed, new Coverage(), withEstimates));
+  expect(complete).not.toEqual([]);
 });

@@ -51,6 +51,8 @@ export interface Account {
   readonly usedElsewhere?: bigint;
   readonly isResetFragment?: boolean;
   charge(cost: bigint, usedElsewhere?: bigint): Account;
+  /** Like `charge`, but a bucket can go into debt. */
+  owe?(cost: bigint): Account;
   clear(): Account;
   /** The counter with other amounts: as it was earlier, or as it will be after `edit`. */
   showing?(amounts: Readonly<Record<"value" | "held", bigint>>, edit?: Edit, isUsage?: boolean): Account;

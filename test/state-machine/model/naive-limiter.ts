@@ -30,6 +30,7 @@ import {
   type Labels,
   type Limit,
   LONGEST_PERIOD_MS,
+  limitKey,
   type Notice,
   type Operation,
   type Outcome,
@@ -82,6 +83,7 @@ import {
 import { NaiveCredits } from "./naive-credits.ts";
 import { type DropCase, fitsKeepEvents, NaiveDrops } from "./naive-drops.ts";
 import { type ErasureCase, NaiveErasure } from "./naive-erasure.ts";
+import { type EstimateCase, type Estimates, openEstimates } from "./naive-estimates.ts";
 import {
   type Counter,
   clamped,
@@ -158,6 +160,7 @@ export type LimiterCase =
   | "budgets that kept their notifyAt"
   | DropCase
   | ErasureCase
+  | EstimateCase
   | MeasureCase
   | PeriodCase
   | PlanCase;
@@ -245,6 +248,8 @@ interface Opened {
 interface Charge extends Opened {
   readonly limit: Limit;
   readonly isEnforced: boolean;
+  /** Set for a rate limit whose policy has had estimates. If they are the call's own, `id` is that of its estimate. */
+  readonly estimates?: Estimates;
   /** Set if the policy has `blockFor`. The subject is blocked if `until` is in the future. */
   readonly block?: { readonly name: string; readonly ms: number; until: number } | undefined;
 }
@@ -312,6 +317,7 @@ export class NaiveLimiter {
   readonly #observed = new WeakMap<Rebill, Uint8Array | undefined>();
   /** The periods that the rules in the running request have written. */
   readonly #unsettled: { created: string[]; direct: DirectUsage[] } = { created: [], direct: [] };
+  readonly #withEstimates = new WeakSet<Policy>();
   #changes = 0;
   #now = 0;
 
@@ -1050,7 +1056,8 @@ export class NaiveLimiter {
       const isPreceded = check.limits.slice(0, position).some(({ event }) => event === limit.event);
       const isMisplaced = limit.reserved !== undefined && (hasIds || !isPreceded);
       this.#note("misplaced excesses refused", isMisplaced);
-      if (isMisplaced || (!hasIds && limit.reserved === undefined)) return refusal("INVALID_BODY", position);
+      if (isMisplaced || (!hasIds && (limit.reserved ?? limit.intent) === undefined))
+        return refusal("INVALID_BODY", position);
       const isUndated = this.hasTightCaps && opened.measure !== undefined && limit.at === undefined;
       this.#note("usage of a measure refused without a timestamp", isUndated);
       if (isUndated) return refusal("INVALID_BODY", position);
@@ -1067,9 +1074,12 @@ export class NaiveLimiter {
       const isFirst = ended.includes(limit.event) || !knowing.includes(limit.event);
       const by = reserved !== undefined && isFirst && cost > reserved ? cost - reserved : 0n;
       const counted = reserved === undefined ? limit : { ...limit, cost: by, event: undefined };
-      const part = this.#decide({ ...check, limits: [counted] }, isDryRun);
+      const part =
+        limit.intent === "cancel"
+          ? this.#cancel(limit, isDryRun)
+          : this.#decide({ ...check, limits: [counted] }, isDryRun);
       const [verdict] = (part.kind === "done" && part.verdicts) || [];
-      const hasForgotten = verdict?.counter !== undefined && verdict.event === undefined;
+      const hasForgotten = verdict?.counter !== undefined && verdict.event === undefined && !limit.intent;
       if (reserved === undefined && !hasForgotten) knowing.push(limit.event);
       if (hasForgotten) forgotten.push(limit);
       if (part.kind !== "done" || verdict === undefined) return part;
@@ -1083,7 +1093,76 @@ export class NaiveLimiter {
         verdicts: [{ ...verdict, event: { isHeld: false, isDuplicate: !isFirst, by, at: undefined } }],
       };
     });
+    this.#settleLate(check, parts, isDryRun);
     return { kind: "done", results: [], parts, time: this.#now, replayed: false };
+  }
+
+  /** Replaces the part of each ignored settlement whose ID a quota has newly recorded. */
+  #settleLate({ limits }: CheckLimits, parts: Outcome[], isDryRun: boolean): void {
+    const verdictAt = (at: number) => (parts[at]?.kind === "done" ? parts[at].verdicts?.[0] : undefined);
+    const hasCounted = (event: unknown, matches: (other: Limit) => boolean): boolean =>
+      limits.some(
+        (one, at) => one.event === event && matches(one) && verdictAt(at)?.event?.isDuplicate === false,
+      );
+    for (const [at, limit] of limits.entries()) {
+      const verdict = verdictAt(at);
+      if (limit.intent !== "settle" || limit.proposal || !verdict?.windowMs || verdict.event) continue;
+      const isBilled = hasCounted(limit.event, ({ proposal }) => proposal !== undefined);
+      const isRepeat = hasCounted(limit.event, (other) => limitKey(other) === limitKey(limit));
+      if (isBilled)
+        this.#note(isRepeat ? "late settlements repeated in their request" : "late settlements counted");
+      else this.#note("settlements without an estimate ignored");
+      const late = { ...limit, event: undefined, at: undefined };
+      if (isBilled && !isRepeat)
+        parts[at] = this.#decide({ kind: "limit", limits: [late], isUsage: true }, isDryRun);
+    }
+  }
+
+  #cancel(limit: Limit, isDryRun: boolean): Outcome {
+    const opened = this.#open(limit, isDryRun);
+    if (typeof opened === "string") return refusal(opened, 0);
+    const { account, id, estimates } = opened;
+    const done = (results: Changed[]): Outcome => ({ kind: "done", results, replayed: false });
+    this.#note("cancellations ignored", id?.state !== "held");
+    if (id?.state !== "held" || isDryRun) return done([]);
+    const kind = estimates ? "estimates" : account.kind === "slots" ? "slots" : "holds of a quota";
+    this.#note(`${kind} cancelled`);
+    const freed = estimates?.with(id, 0n, this.#now) ?? account.occupy?.(id.name, 0n, this.#now);
+    if (freed !== undefined) return done(freed.save());
+    const { value, expiry } = defined(this.#counter(account.name), "model: a hold has a counter");
+    const rest = clamped(value - (id.hold?.hold?.by ?? 0n));
+    return done([this.#counters.put(account.name, rest, expiry, (counter) => withoutId(counter, id.name))]);
+  }
+
+  /** A reservation replaces the ID's estimate. A settlement ends the estimate, and counts its amount in the rate limit. */
+  #stepEstimate(charge: Charge, estimates: Estimates, check: CheckLimits, isDryRun: boolean) {
+    const {
+      account,
+      id,
+      limit: { cost },
+    } = charge;
+    const now = this.#now;
+    if (check.isUsage && id?.state === "free") return { after: account, wait: 0, isSkipped: true };
+    const wait = this.#waitForBlock(charge, waitMs(charge, check, now), check, isDryRun);
+    if (check.hold !== undefined && id !== undefined) {
+      if (account.kind !== "a period" && account.kind !== "slots")
+        this.#note(`estimates held by ${account.kind}`);
+      return {
+        wait,
+        after: account.isEndless ? { ...account } : account,
+        estimates: estimates.with(id, cost, holdExpiry(check.hold, now)),
+        event: { isHeld: true, isDuplicate: false, by: cost, at: id.at },
+      };
+    }
+    this.#note("estimates settled", id !== undefined);
+    this.#note("settlements above the capacity", cost > account.capacity);
+    const owing = estimates.isEnforced ? account.owe : undefined;
+    return {
+      wait,
+      after: cost === 0n ? { ...account } : (owing ?? account.charge)(cost),
+      estimates: id === undefined ? estimates : estimates.with(id, 0n, now),
+      event: { isHeld: false, isDuplicate: false, by: cost, at: undefined },
+    };
   }
 
   /** Adds a line of 0 to the statement of a fixed window. */
@@ -1123,12 +1202,23 @@ export class NaiveLimiter {
         this.#note("labels refused by a measure");
         return refusal("POLICY_CONFLICT", position);
       }
+      const lacksIntent = opened.estimates?.isOwn === true && !limit.intent && !check.change;
+      this.#note("calls without intent refused for an estimate", lacksIntent);
+      if (lacksIntent) return refusal("EVENT_CONFLICT", position);
       const { kind, name, payer = name } = opened.account;
       if (kind === "slots" && limit.cost < 0n) return refusal("INVALID_BODY", position);
       if (charges.some(({ account }) => account.name === name || account.payer === payer))
         return refusal("INVALID_BODY", position);
       const account = resets ? opened.account.clear() : opened.account;
-      charges.push({ ...opened, limit, account, isEnforced: opened.isEnforced && !isUsage });
+      const isFinal =
+        kind === "a fixed window" && account.windowMs && !limit.intent && limits.some(isEstimate);
+      const { id: _, ...withoutEvent } = opened;
+      charges.push({
+        ...(isFinal ? withoutEvent : opened),
+        limit,
+        account,
+        isEnforced: opened.isEnforced && !isUsage,
+      });
     }
     const seatless = charges.findIndex(({ account }) => account.kind !== "slots");
     if (this.#isSeat(hold) && seatless >= 0) return refusal("INVALID_BODY", seatless);
@@ -1164,6 +1254,9 @@ export class NaiveLimiter {
       if (used >= 0) return refusal("EVENT_CONFLICT", used);
       isDuplicate = periods.every(({ id }) => id?.state === "held");
       this.#note("reservations that replaced a lost hold", !isDuplicate);
+      const hasLostEstimate = charges.some(({ limit, id }) => isEstimate(limit) && id?.state === "free");
+      this.#note("reservations that replaced a lost estimate", isDuplicate && hasLostEstimate);
+      isDuplicate &&= !hasLostEstimate;
       const resized = charges.findIndex(
         ({ id, limit }) =>
           id?.state === "held" &&
@@ -1231,8 +1324,9 @@ export class NaiveLimiter {
   }
 
   /** Whether a counter refuses an event that it would otherwise count. */
-  #refusesEvent({ account, limit, id }: Charge, { isUsage }: CheckLimits): boolean {
-    if (!this.hasSafeDefaults || id === undefined || account.kind === "slots") return false;
+  #refusesEvent({ account, limit, id, estimates }: Charge, { isUsage }: CheckLimits): boolean {
+    if (!this.hasSafeDefaults || id === undefined || account.kind === "slots" || estimates?.isOwn)
+      return false;
     const { value = 0n, held = 0n, usedElsewhere = 0n } = account;
     const [isBilled, isNew] = [isUsage === true && account.kind === "a period", id.state === "free"];
     const lacksUsage =
@@ -1312,6 +1406,12 @@ export class NaiveLimiter {
     const verdicts = charges.map((charge) => {
       const { account, id, closesAt } = charge;
       if (id?.state !== "held" || id.hold?.hold === undefined) return this.#verdict(charge, account, 0);
+      if (charge.estimates?.isOwn) {
+        const renewed = charge.estimates.with(id, id.hold.hold.by, Math.max(id.hold.at, until));
+        this.#note("estimates renewed", hold !== undefined);
+        if (!isDryRun && hold) results.push(...renewed.save());
+        return this.#verdict(charge, account, 0);
+      }
       const after = account.occupy?.(id.name, id.hold.hold.by, until);
       this.#note(hold ? "slots renewed" : "slots released", after !== undefined);
       if (!isDryRun && after) results.push(...after.save());
@@ -1369,6 +1469,8 @@ export class NaiveLimiter {
       if (this.#keepsSeat(charge, check)) return { charge, after: account, wait: 0, isSkipped: true };
       if (account.kind === "slots")
         return { charge, ...stepSlots(charge, check, { settles, isSeat: this.#isSeat(check.hold) }, now) };
+      if (charge.estimates?.isOwn)
+        return { charge, ...this.#stepEstimate(charge, charge.estimates, check, isDryRun) };
       const isRetry = check.hold && isSettledLater && account.windowEnd && id && id.state !== "free";
       if (isRetry && this.hasBillingRecord)
         return { charge, ...this.#countAgain(charge, id, check, isDryRun) };
@@ -1407,6 +1509,13 @@ export class NaiveLimiter {
       const resets = check.resets && (isAllowed || !this.isLegacy);
       const isNew = !("policy" in limit) && this.isOwned(account.name) && !this.#counter(account.name);
       if (!isDryRun && (resets || account !== before || isStuck)) results.push(...account.save());
+      const estimates = (isAllowed && "estimates" in step && step.estimates) || charge.estimates;
+      if (!isDryRun) results.push(...(estimates?.save() ?? []));
+      const fitsAlone = before.usedAt(now) <= (before.capacity - limit.cost) * before.denominator;
+      this.#note(
+        "calls refused only because of estimates",
+        isEnforced && wait === 1_000 && fitsAlone && Boolean(estimates?.sum),
+      );
       if (isNew) created.push(account.name);
       const by = (account.value ?? 0n) - (account.held ?? 0n) - ((before.value ?? 0n) - (before.held ?? 0n));
       if (!isDryRun && !("policy" in limit) && by > 0n && this.isPeriod(account.name)) {
@@ -1436,7 +1545,7 @@ export class NaiveLimiter {
       this.#note("resets of a subject", check.resets === true);
       if (check.isUsage && wait !== 0) this.#reachedInEvents("usage above the limit");
       const verdict = {
-        ...this.#verdict(charge, account, wait),
+        ...this.#verdict(estimates ? { ...charge, estimates } : charge, account, wait),
         ...(isAllowed && "event" in step && { event: step.event }),
       };
       const mayWait = limit.at === undefined && (charge.id?.state !== "held" || check.hold !== undefined);
@@ -1565,19 +1674,24 @@ export class NaiveLimiter {
     return { after, event: { isHeld: hold !== undefined, isDuplicate: false, by, at } };
   }
 
-  #verdict({ isEnforced, block, measure }: Charge, account: Account, wait: number | undefined): Verdict {
+  #verdict(
+    { isEnforced, block, measure, estimates }: Charge,
+    account: Account,
+    wait: number | undefined,
+  ): Verdict {
+    const { sum: estimated = 0n } = estimates ?? {};
     const { capacity, denominator, windowMs, resetAt, value, name, held = 0n, slot } = account;
     const extra = account.extraAt?.(this.#now) ?? 0n;
     return {
       isExceeded: wait !== 0,
       isEnforced,
       capacity,
-      used: least(INT64_MAX, (account.usedAt(this.#now) + denominator - 1n) / denominator),
+      used: least(INT64_MAX, (account.usedAt(this.#now) + denominator - 1n) / denominator + estimated),
       windowMs,
       resetAt,
       retryAfterMs: wait,
       counter: value === undefined ? undefined : name,
-      ...heldField(held),
+      ...heldField(held + estimated),
       ...(extra !== 0n && { extra: clamped(extra) }),
       ...(slot && { slot }),
       ...(measure && { measure }),
@@ -1624,7 +1738,30 @@ export class NaiveLimiter {
         : this.#openStored(policy, limit, rule, this.#findDroppedEras(policy, limit) ?? eras);
     return typeof opened === "string"
       ? opened
-      : { ...opened, isEnforced: enforce, block: this.#block(limit, settings) };
+      : {
+          ...opened,
+          isEnforced: enforce,
+          block: this.#block(limit, settings),
+          ...this.#openEstimates(policy, limit, enforce),
+        };
+  }
+
+  #openEstimates(
+    policy: Policy,
+    { policy: name, subject, event, at, intent }: Extract<Limit, { policy: string }>,
+    isEnforced: boolean,
+  ): Pick<Charge, "estimates" | "id"> {
+    if (policy.settings.windowMs === undefined || !(intent || this.#withEstimates.has(policy))) return {};
+    const [key, now] = [`${name}:${subject}:estimates`, this.#now];
+    const counter = this.#counter(key);
+    const known = findId(counter, event ?? "");
+    const hold = (known.hold?.at ?? 0) > now ? known.hold : undefined;
+    const isOwn = intent !== undefined || hold !== undefined;
+    const onSave = (): void => void this.#withEstimates.add(policy);
+    const estimates = openEstimates(this.#counters, { key, counter, now }, { isOwn, isEnforced, onSave });
+    if (!isOwn || event === undefined) return { estimates };
+    const state = hold ? "held" : "free";
+    return { estimates, id: { ...known, name: event, state, at: timestamp(now, at, hold, NEVER) } };
   }
 
   #findRule({ settings, overrides, closedUpTo }: Policy, owner: { policy: string; subject: string }) {
@@ -2026,6 +2163,8 @@ export class NaiveLimiter {
       usedAt,
       // A bucket that is not enforced overflows.
       charge: (cost) => withLevel(least(usedAt(now) + cost * denominator, most(full, usedAt(now)))),
+      owe: (cost) =>
+        withLevel(least(usedAt(now) + cost * denominator, rate > 0n ? INT64_MAX * denominator : full)),
       clear: () => withLevel(0n),
       save: () => this.#write(name, resetAt, { amount: usedAt(now), rate }),
     };
@@ -2069,13 +2208,25 @@ function waitMs(charge: Charge, { hold }: CheckLimits, now: number): number | un
     (account.capacity + (account.extraAt?.(time) ?? 0n) - amount) * account.denominator;
   const [beyond, settles] = [findAmount(charge) - (id?.hold?.hold?.by ?? 0n), id?.state === "held"];
   if (measure === "peak" && beyond === 0n) return 0;
-  if (cost < 0n || (settles && beyond <= 0n) || fits(now, beyond) || account.fitsLate?.(beyond)) return 0;
+  if (
+    cost < 0n ||
+    (settles && beyond <= 0n) ||
+    fits(now, beyond + (charge.estimates?.sum ?? 0n)) ||
+    account.fitsLate?.(beyond)
+  )
+    return 0;
   // An event stays in the period of its timestamp or its hold.
   const time =
     (settles && !hold) || (at !== undefined && account.kind === "a period")
       ? undefined
       : firstTime(now, fits);
+  // Any estimate can be cancelled at any moment.
+  if (time === now && charge.estimates !== undefined) return 1_000;
   return time === undefined ? undefined : time - now;
+}
+
+function isEstimate({ intent }: Limit): boolean {
+  return intent === "estimate";
 }
 
 /** The first ms from `start` on at which a condition holds that then keeps holding. */

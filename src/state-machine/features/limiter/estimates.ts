@@ -161,6 +161,10 @@ class EstimateMeter implements Meter {
     return this;
   }
 
+  remember(event: OpenEvent, requested: bigint): void {
+    this.#rate.remember?.(event, requested);
+  }
+
   rewind(record: EventRecord): void {
     if (!this.#estimates.isOwn) this.#rate.rewind?.(record);
   }

@@ -106,7 +106,7 @@ function recordAndTrack(transaction: Transaction, limit: Limit, settlement: Sett
   const part = recordOne(transaction, limit);
   const verdict = findVerdict(part);
   const isFirst = verdict?.event?.isDuplicate === false || verdict?.slot?.until === transaction.totals.time;
-  const isEndedWindow = verdict?.counter !== undefined && verdict.event === undefined;
+  const isEndedWindow = verdict?.counter !== undefined && (verdict.event ?? limit.intent) === undefined;
   if (isEndedWindow) settlement.endedWindows.push(limit);
   else if (isFirst) settlement.state = "first";
   else if (settlement.state === "unknown") settlement.state = "repeat";

@@ -27,6 +27,7 @@ import { cases, least, ownSeed } from "../../../support/cases.ts";
 import {
   extremeBudgetCommand,
   extremeErasureCommand,
+  extremeEstimateCommand,
   extremeLimiterCommand,
   extremePlanCommand,
   extremeProposingCommand,
@@ -191,12 +192,12 @@ it("never throws for extreme labels or budgets, and reaches the same state with 
   const property = fc.property(history, fc.boolean(), (steps, enforce) => {
     const table = new MemoryTable();
     const operation = putPolicy("p", { max: INT64_MAX, unit: "month", enforce, labels: ["a"] });
-    applyTwice(table, { operation }, { format: 12, time: 1 });
+    applyTwice(table, { operation }, { format: 13, time: 1 });
     for (const [drawn, time] of steps) {
       const command = withCurrentSerial(table, drawn);
       const restarted = table.clone();
-      checks += applyTwice(table, command, { format: 12, time });
-      applyTwice(restarted, command, { format: 12, time });
+      checks += applyTwice(table, command, { format: 13, time });
+      applyTwice(restarted, command, { format: 13, time });
       expect(restarted.digestOfRows()).toBe(table.totals().digest);
     }
   });
@@ -267,4 +268,30 @@ it("does not underestimate the encoded size of the largest limit check, override
     ...putPolicy(policy, undefined),
     patch: { ...patch, ...durations, per: "minute", algorithm: "sliding" },
   });
+});
+
+it("never throws for extreme estimates, and reaches the same state with cold caches", async () => {
+  let checks = 0;
+  const history = fc.array(fc.tuple(extremeEstimateCommand, fc.constantFrom(1, 1, 2, 3, START_MS)), {
+    maxLength: 30,
+    size: "max",
+  });
+  const rule = fc.record({
+    algorithm: fc.constantFrom(...WINDOW_ALGORITHMS),
+    max: fc.constantFrom(1n, INT64_MAX, INT64_MAX),
+    windowMs: fc.constantFrom(1, DURATION_MS_MAX),
+    enforce: fc.boolean(),
+  });
+  const property = fc.property(history, rule, (steps, settings) => {
+    const table = new MemoryTable();
+    applyTwice(table, { operation: putPolicy("p", settings) }, { format: 13, time: 1 });
+    for (const [command, time] of steps) {
+      const restarted = table.clone();
+      checks += applyTwice(table, command, { format: 13, time });
+      applyTwice(restarted, command, { format: 13, time });
+      expect(restarted.digestOfRows()).toBe(table.totals().digest);
+    }
+  });
+  await fc.assert(property, { seed: SEED, numRuns: cases(150) });
+  expect(checks).toBeGreaterThan(least(100));
 });

@@ -15,6 +15,7 @@ import { clawbackHistory } from "../../generators/clawback-commands.ts";
 import { SMALL, WIDE, withRetries } from "../../generators/commands.ts";
 import { dropHistory } from "../../generators/drop-commands.ts";
 import { erasureHistory, LEAVER, STAYER } from "../../generators/erasure-history.ts";
+import { estimateHistory } from "../../generators/estimate-commands.ts";
 import { jobHistory } from "../../generators/job-commands.ts";
 import { addressHistory, limiterHistory, restoreHistory } from "../../generators/limiter-commands.ts";
 import { measureHistory } from "../../generators/measure-commands.ts";
@@ -31,6 +32,7 @@ import { withWorkLimits } from "../../model/expiry-trace.ts";
 import { BUDGET_CASES, CAP_CASES, RARE_BUDGET_CASES } from "../../model/naive-budgets.ts";
 import { DROP_CASES, RARE_DROP_CASES } from "../../model/naive-drops.ts";
 import { ERASURE_CASES } from "../../model/naive-erasure.ts";
+import { ESTIMATE_CASES, RARE_ESTIMATE_CASES } from "../../model/naive-estimates.ts";
 import {
   BLOCK_CASES,
   LEGACY_CASES,
@@ -396,6 +398,16 @@ describe("the limiter", () => {
       expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, endingInVersion14(measureHistory));
     expect(
       STRICT_MEASURE_CASES.filter((name) => !reached.has(name)),
+      "never happened",
+    ).toEqual([]);
+  });
+
+  it("matches the reference model with estimates, in logs of version 13 that continue in version 14", () => {
+    const reached = new Set<string>();
+    for (let seed = 1; seed <= sized(20, 300); seed++)
+      expectAgreement(seed, WIDE, (name) => reached.add(name), undefined, estimateHistory);
+    expect(
+      [...ESTIMATE_CASES, ...RARE_ESTIMATE_CASES].filter((name) => !reached.has(name)),
       "never happened",
     ).toEqual([]);
   });
