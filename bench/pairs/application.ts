@@ -5,7 +5,6 @@
 
 import { connect, type Socket } from "node:net";
 import { RedisConnection } from "../../chaos/index.ts";
-import { defined } from "../../src/base/index.ts";
 import { SUBJECTS } from "../application/job.ts";
 import { openLibrary } from "../application/libraries.ts";
 import { HttpCaller } from "../load/http-caller.ts";
@@ -17,7 +16,7 @@ type Call = () => Promise<unknown>;
 
 const job: PairJob = JSON.parse(process.argv[2] ?? "");
 const { name, clientModule, url, redisPort } = job;
-const { callers, metered } = LOADS[name];
+const { callers } = LOADS[name];
 
 const randomSubject = (): string => String(Math.floor(Math.random() * SUBJECTS));
 
@@ -56,7 +55,7 @@ async function openCallers(): Promise<readonly Call[]> {
   if (name === "read") return each((at) => openHttp("GET", `/v1/counters/${name}:${KEY_MARK}`, at));
   const call =
     name === "settle" || name === "settle-sliding" || name === "cancel"
-      ? await openMeteredCall(job, defined(metered, "pairs: the load is metered"))
+      ? await openMeteredCall(job)
       : (await openLibrary({ call: name, clientModule, urls: [url], name })).call;
   return each(() => () => call(randomSubject()));
 }

@@ -2,7 +2,7 @@
 
 import type * as Client from "../../src/client/index.ts";
 import { AMPLE, HOLD_SECONDS } from "../application/job.ts";
-import type { Load, PairJob } from "./loads.ts";
+import { LOADS, type PairJob } from "./loads.ts";
 
 const ESTIMATED_TOKENS = 32_000;
 const USED_TOKENS = 500;
@@ -10,15 +10,16 @@ const USED_TOKENS = 500;
 const VERSION_WITHOUT_ESTIMATES = 13;
 
 /** The quota has the load's name, and counts 1 for each call that is settled. */
-export async function openMeteredCall(
-  { name, clientModule, url }: PairJob,
-  { algorithm, fails }: NonNullable<Load["metered"]>,
-): Promise<(subject: string) => Promise<unknown>> {
+export async function openMeteredCall(job: PairJob): Promise<(subject: string) => Promise<unknown>> {
+  const { name, clientModule, url } = job;
+  const { metered } = LOADS[name];
+  if (metered === undefined) throw new Error(`${name}: the load is not metered`);
+  const { algorithm, fails } = metered;
   const { RaftallyClient }: typeof Client = await import(clientModule);
   const client = new RaftallyClient({ urls: [url] });
   for (const policy of ["rpm", "tpm"])
     await client.policies.put(policy, { max: 1_000n * BigInt(AMPLE), window: "1m", algorithm });
-  const { clusterVersion } = await client.status();
+  const { clusterVersion = 0 } = await client.status();
   const hasEstimates = clusterVersion > VERSION_WITHOUT_ESTIMATES;
   const tokens = hasEstimates ? { estimate: ESTIMATED_TOKENS } : { cost: ESTIMATED_TOKENS };
   return async (subject) => {
