@@ -190,3 +190,11 @@ def test_freeing_only_slots_needs_only_the_limit_permission(
         if is_settled:
             assert call.settle() == {"jobs": {"status": "released"}}
     assert read(client, name, "sliding", "jobs") == [(1, 0), (0, 0)]
+
+
+def test_a_token_without_the_count_permission_cancels_its_slot(node: Node, client: Client, name: str) -> None:
+    ticket = detach(client, name, {"jobs": 1, "tokens": 40}, {"sliding": 9})
+    with connect(node, name, limit=[""]) as gateway, pytest.raises(NotBilled) as error:
+        gateway.reservation(ticket).cancel()
+    assert [result.get("code") for result in error.value.results] == [None, "NOT_ALLOWED", "NOT_ALLOWED"]
+    assert read(client, name, "jobs", "tokens") == [(0, 0), (0, 40)]

@@ -146,7 +146,10 @@ async function end(ending: Ending, limits: readonly TicketLimit[]): Promise<Sett
     return limits.map(({ policy, subject }, at) => ({ policy, subject, ...(results[at] as UsageResult) }));
   } catch (error) {
     if (!(error instanceof Refused)) throw error;
-    const { code, message: detail, position = -1 } = error;
+    const { code, message: detail } = error;
+    // A token that has no `count` permission at all is refused without a position, but may still free the slots.
+    const position =
+      error.position ?? (code === "NOT_ALLOWED" ? limits.findIndex(({ kind }) => kind !== "slot") : -1);
     const refused = limits[position];
     if (refused === undefined || !ending.maySkip(refused)) throw error;
     const others = limits.filter((limit) => limit !== refused);
