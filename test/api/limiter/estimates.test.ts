@@ -125,6 +125,15 @@ describe.for(ALGORITHMS)("an estimate with the algorithm %s", (algorithm) => {
     expect(await usage()).toEqual([7, 0]);
   });
 
+  it("is not settled again beside another subject's new event with the same ID", async (context) => {
+    const { reserve, end, usage } = await start(context, algorithm);
+    await reserve("1", 32, SPEND);
+    await end("1", settle(7), SPENT);
+    const other = { ...SPENT, subject: "globex" };
+    expect(await end("1", settle(7), SPENT, other)).toEqual(["ignored", "duplicate", "counted"]);
+    expect(await usage()).toEqual([7, 0]);
+  });
+
   it("is extended by a renewal, which fails after the expiry", async (context) => {
     const { api, reserve, usage } = await start(context, algorithm);
     const renewal = { ...TPM, event: "a", hold: "5m", renew: true };

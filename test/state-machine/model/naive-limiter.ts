@@ -1100,14 +1100,15 @@ export class NaiveLimiter {
   /** Replaces the part of each ignored settlement whose ID a quota has newly recorded. */
   #settleLate({ limits }: CheckLimits, parts: Outcome[], isDryRun: boolean): void {
     const verdictAt = (at: number) => (parts[at]?.kind === "done" ? parts[at].verdicts?.[0] : undefined);
-    const hasCounted = (event: unknown, matches: (other: Limit) => boolean): boolean =>
+    const hasCounted = (event: unknown, matches: (other: Limit) => boolean, isDuplicate = false): boolean =>
       limits.some(
-        (one, at) => one.event === event && matches(one) && verdictAt(at)?.event?.isDuplicate === false,
+        (one, at) => one.event === event && matches(one) && verdictAt(at)?.event?.isDuplicate === isDuplicate,
       );
+    const isQuota = ({ proposal }: Limit): boolean => proposal !== undefined;
     for (const [at, limit] of limits.entries()) {
       const verdict = verdictAt(at);
       if (limit.intent !== "settle" || limit.proposal || !verdict?.windowMs || verdict.event) continue;
-      const isBilled = hasCounted(limit.event, ({ proposal }) => proposal !== undefined);
+      const isBilled = hasCounted(limit.event, isQuota) && !hasCounted(limit.event, isQuota, true);
       const isRepeat = hasCounted(limit.event, (other) => limitKey(other) === limitKey(limit));
       if (isBilled)
         this.#note(isRepeat ? "late settlements repeated in their request" : "late settlements counted");
