@@ -57,6 +57,16 @@ describe.for(ALGORITHMS)("an estimate with the algorithm %s", (algorithm) => {
     expect(await usage()).toEqual([1, 96]);
   });
 
+  it("starts a block only if the call would not fit without it", async (context) => {
+    const { reserve, end } = await start(context, algorithm, { blockFor: "15m" });
+    await reserve("a", 60);
+    expect(await reserve("b", 60)).toMatchObject({ allowed: false, retryAfterMs: 1_000 });
+    await end("a", cancel());
+    expect(await reserve("b", 60)).toMatchObject({ allowed: true });
+    await end("b", settle(60));
+    expect(await reserve("c", 60)).toMatchObject({ allowed: false, retryAfterMs: 15 * MINUTE_MS });
+  });
+
   it("is named as the cause of a refusal", async (context) => {
     const { api, reserve } = await start(context, algorithm);
     await reserve("a", 90);

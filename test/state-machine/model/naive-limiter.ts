@@ -1372,14 +1372,15 @@ export class NaiveLimiter {
 
   /** Starts or lifts the limit's block, and returns the wait that includes the block. */
   #waitForBlock(
-    { block, limit: { cost }, id, isEnforced }: Charge,
+    { block, limit: { cost }, id, isEnforced, account, estimates }: Charge,
     wait: number | undefined,
     { resets }: CheckLimits,
     isDryRun: boolean,
   ): number | undefined {
     if (block === undefined) return wait;
     const now = this.#now;
-    const starts = isEnforced && wait !== 0 && cost > 0n && block.until <= now;
+    const fitsAlone = estimates && account.usedAt(now) <= (account.capacity - cost) * account.denominator;
+    const starts = isEnforced && wait !== 0 && cost > 0n && block.until <= now && !fitsAlone;
     this.#note("blocks started", starts);
     this.#note("blocks lifted", resets === true && block.until > now);
     if (starts || resets) {

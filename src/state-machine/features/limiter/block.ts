@@ -28,11 +28,11 @@ export class Block implements Change {
   }
 
   /**
-   * Returns when a call is allowed, and starts a block if its cost does not fit now.
+   * Returns when a call is allowed, and with `mayBlock` starts a block if its cost does not fit now.
    * @param fitsAt - when the cost fits the limit; undefined if it never does.
    */
-  delay(fitsAt: number | undefined, cost: bigint): number | undefined {
-    if (this.until === undefined && fitsAt !== this.#time && cost > 0n) {
+  delay(fitsAt: number | undefined, mayBlock: boolean): number | undefined {
+    if (this.until === undefined && fitsAt !== this.#time && mayBlock) {
       this.until = this.#time + this.#blockMs;
       this.isChanged = true;
     }

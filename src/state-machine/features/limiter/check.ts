@@ -320,7 +320,9 @@ function waitMs(
   // A settlement, or an event with its own timestamp, stays in its period, so waiting does not help.
   const staysInPeriod = (at !== undefined && hasPeriods(limit)) || (settles && hold === undefined);
   const fitsAt = fits ? time : staysInPeriod ? undefined : meter.fitsAt(cost, hold);
-  const allowedAt = block !== undefined && isEnforced ? block.delay(fitsAt, cost) : fitsAt;
+  // Estimates usually far exceed the actual amounts, so they alone start no block.
+  const mayBlock = cost > 0n && meter.fitsWithoutEstimates?.(cost) !== true;
+  const allowedAt = block !== undefined && isEnforced ? block.delay(fitsAt, mayBlock) : fitsAt;
   return allowedAt === undefined ? undefined : allowedAt - time;
 }
 

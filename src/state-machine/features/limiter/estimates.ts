@@ -127,9 +127,13 @@ class EstimateMeter implements Meter {
     return this.#estimates.isOwn ? eventAmount(call, this.#view.behavior) : this.#rate.amount(call);
   }
 
-  /** This is the earliest time, because each estimate can be cancelled at any moment. */
+  fitsWithoutEstimates(cost: bigint): boolean {
+    return this.#rate.used + cost <= this.capacity;
+  }
+
+  /** The wait ignores the estimates, because each can be cancelled at any moment. */
   fitsAt(cost: bigint): number | undefined {
-    return this.#rate.used + cost <= this.capacity ? this.#view.time + RETRY_MS : this.#rate.fitsAt(cost);
+    return this.fitsWithoutEstimates(cost) ? this.#view.time + RETRY_MS : this.#rate.fitsAt(cost);
   }
 
   take(call: Call, amount: bigint): EventResult | CommandRefusal | undefined {

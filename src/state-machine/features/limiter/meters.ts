@@ -79,6 +79,8 @@ export interface Meter {
   amount(call: Call): bigint | undefined;
   /** Whether an amount that does not fit now fits the limit that applied at the call's timestamp. */
   fitsLate?(amount: bigint): boolean;
+  /** Only a rate limit with estimates has this method. */
+  fitsWithoutEstimates?(cost: bigint): boolean;
   /** The earliest time at which a cost fits that does not fit now. Undefined if it never will. */
   fitsAt(cost: bigint, hold?: Expiry): number | undefined;
   /** Counts the call, whether or not it fits. A refund stops at 0. @param amount - the result of `amount`. */
