@@ -257,6 +257,35 @@ describe("a request with the new fields", () => {
     expect(await api.refusal("POST", path, body)).toBe("INVALID_BODY");
   });
 
+  it("has the same result in the fast parsers as in the general one", async (context) => {
+    const [fast, general] = [await start(context, "sliding"), await start(context, "sliding")];
+    const reply = async (api: UsageBench, path: string, body: object) => ({
+      ...((await (await api.send("POST", path, body)).json()) as Fields),
+      instance: "",
+    });
+    const reversed = (body: object) => Object.fromEntries(Object.entries(body).reverse());
+    const endings = [{ settle: true }, { cancel: true }, {}].flatMap((intent) =>
+      [undefined, 0, 3].map((by) => ({ by, intent })),
+    );
+    for (const [number, { by, intent }] of endings.entries()) {
+      const event = `e${number}`;
+      const [estimate, ending] = [
+        { ...TPM, estimate: number },
+        { ...TPM, by, event, ...intent },
+      ];
+      const limits = [{ policy: "rpm", subject: event }, estimate];
+      for (const [path, body, other] of [
+        ["/v1/limit", estimate, reversed(estimate)],
+        ["/v1/limit", { ...estimate, event, hold: "5m" }, { event, hold: "5m", ...estimate }],
+        ["/v1/usage", ending, reversed(ending)],
+        ["/v1/limit", { limits, event, hold: "5m" }, { event, hold: "5m", limits }],
+        ["/v1/usage", { events: [ending] }, { events: [reversed(ending)] }],
+      ] as const)
+        expect(await reply(fast.api, path, body)).toEqual(await reply(general.api, path, other));
+    }
+    expect(await fast.usage()).toEqual([6, 0 + 3 + 4 + 5 + 6 + 7 + 8 - 3]);
+  });
+
   it("is told to write estimate if it reserves only the cost of a sliding window", async (context) => {
     const { api } = await start(context, "sliding");
     const response = await api.send("POST", "/v1/limit", { ...TPM, ...reservation, cost: 5 });
