@@ -283,7 +283,7 @@ describe("a request with the new fields", () => {
       ] as const)
         expect(await reply(fast.api, path, body)).toEqual(await reply(general.api, path, other));
     }
-    expect(await fast.usage()).toEqual([6, 0 + 3 + 4 + 5 + 6 + 7 + 8 - 3]);
+    expect(await fast.usage()).toEqual([6, 30]);
   });
 
   it("is told to write estimate if it reserves only the cost of a sliding window", async (context) => {

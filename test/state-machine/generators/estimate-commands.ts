@@ -107,7 +107,7 @@ export class EstimateDrawer {
     const others = [QUOTA, SLOTS].flatMap((policy) =>
       prng.chance(policy === QUOTA ? 0.7 : 0.4) ? { ...call, policy, cost: 1n } : [],
     );
-    const held = prng.chance(0.5) ? [...estimates, ...others] : [...others, ...estimates];
+    const held: Limit[] = prng.chance(0.5) ? [...estimates, ...others] : [...others, ...estimates];
     const costs = prng.chance(0.6) ? [{ ...call, policy: REQUESTS, cost: 1n }] : [];
     const reservation = { ...check(...costs, ...held), hold: { afterMs: prng.pick([30, 400, 2_500]) } };
     const settled = held.map((limit): Limit => {
