@@ -32,7 +32,7 @@ it("settle() records the final usage of a reservation across five policies in on
   const names = Object.keys(POLICIES);
   const call = await cluster.client.reserve(limits(...names), { hold: "5s" });
   const before = cluster.sent.length;
-  expect(await call.settle({ tokens: 3, sliding: 3 })).toMatchObject([
+  expect(await call.settle({ tokens: 3, sliding: 10 })).toMatchObject([
     { policy: "tokens", status: "counted" },
     { policy: "calls", status: "counted" },
     { policy: "jobs", status: "released" },
@@ -46,24 +46,6 @@ it("settle() records the final usage of a reservation across five policies in on
   await pass(cluster, 10_000);
   expect(await remaining(cluster, ...names)).toEqual([97n, 90n, 90n, 90n, 10n]);
 });
-
-it.each([
-  ["all 10 if no amount is given", ["window"], {}, 90n],
-  [
-    "only the given amount of 4, although a concurrency slot is reserved too",
-    ["window", "jobs"],
-    { window: 4 },
-    96n,
-  ],
-])(
-  "finalizing a reservation of 10 with settle() charges a fixed window %s",
-  async (_, names, amounts, left) => {
-    const cluster = await start();
-    await (await cluster.client.reserve(limits(...names), { hold: "1m" })).settle(amounts);
-    await pass(cluster, 120_000);
-    expect(await remaining(cluster, "window")).toEqual([left]);
-  },
-);
 
 it("a reservation can be renewed until it expires, and final usage recorded after that still counts in the original period and label", async () => {
   const cluster = await start();

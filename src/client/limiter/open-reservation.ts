@@ -89,7 +89,7 @@ async function settle(
     return { policy, subject, event, by: findAmount(limit), at, label, labels, ifClosed };
   };
   // Without its quota, a rate limit would count once now, and again when the quota is settled.
-  const maySkip = ({ kind }: TicketLimit): boolean => kind !== "period";
+  const maySkip = ({ kind }: TicketLimit): boolean => kind !== "period" || !isUsed;
   const results = await end({ client, event, options, toEvent, maySkip }, limits.filter(isHeld));
   // Throwing any earlier would leave the call unbilled, and its slots taken.
   if (results.some(({ code }) => code !== undefined)) throw new NotBilled(results);
@@ -146,24 +146,41 @@ async function end(ending: Ending, limits: readonly TicketLimit[]): Promise<Sett
     return limits.map(({ policy, subject }, at) => ({ policy, subject, ...(results[at] as UsageResult) }));
   } catch (error) {
     if (!(error instanceof Refused)) throw error;
-    const { code, message: detail } = error;
+    const { code } = error;
     // A token that has no `count` permission at all is refused without a position, but may still free the slots.
     const position =
-      error.position ?? (code === "NOT_ALLOWED" ? limits.findIndex(({ kind }) => kind !== "slot") : -1);
+      error.position ?? (code === "NOT_ALLOWED" ? limits.findIndex((limit) => !isSlot(limit)) : -1);
     const refused = limits[position];
     if (refused === undefined || !ending.maySkip(refused)) throw error;
     const others = limits.filter((limit) => limit !== refused);
     // With nothing left to send, the refusal is true of the whole request.
     if (others.length === 0 && code !== "POLICY_NOT_FOUND") throw error;
     const results = await end(ending, others);
-    const { policy, subject } = refused;
-    return results.toSpliced(position, 0, { policy, subject, status: "conflict", code, detail });
+    const mayRelease = code === "NOT_ALLOWED" && isSlot(refused) && !limits.every(isSlot);
+    const own = mayRelease ? await releaseAlone(ending, refused) : [toConflict(refused, error)];
+    return results.toSpliced(position, 0, ...own);
   }
+}
+
+/** A token that may not record usage for a slot may still have the permission to release it. */
+async function releaseAlone(ending: Ending, slot: TicketLimit): Promise<Settlement[]> {
+  return await end(ending, [slot]).catch((error: unknown) => {
+    if (error instanceof Refused) return [toConflict(slot, error)];
+    throw error;
+  });
+}
+
+function toConflict({ policy, subject }: TicketLimit, { code, message: detail }: Refused): Settlement {
+  return { policy, subject, status: "conflict", code, detail };
+}
+
+function isSlot({ kind }: TicketLimit): boolean {
+  return kind === "slot";
 }
 
 async function send(ending: Ending, limits: readonly TicketLimit[]): Promise<readonly UsageResult[]> {
   const { client, event, options, toEvent } = ending;
-  if (limits.every(({ kind }) => kind === "slot")) {
+  if (limits.every(isSlot)) {
     // Unlike usage, a release needs only the `limit` permission.
     await client.limit(limits.map(toLimit), { ...options, event, release: true });
     return limits.map(() => ({ status: "released" }));
