@@ -25,6 +25,7 @@ const RESULTS: Readonly<Record<string, Partial<LimitResult>>> = {
   pro: { limit: 20n, remaining: 19n },
   blocked: { allowed: false, limit: 0n, remaining: 0n },
   prepaid: { limit: 0n, remaining: 12n },
+  reserving: { allowed: false, used: 2n, held: 3n, remaining: 0n, retryAfterMs: 5_000 },
   unlimited: { enforce: false },
   "2001:db8::1": { network: "2001:db8:0:0::/64" },
 };
@@ -60,6 +61,13 @@ function start(latencyMs: number, options: object = {}) {
     (await send(...args)).filter((status) => status === 200).length;
   return { cluster, subjects, send, served };
 }
+
+it("a refusal that only estimates have caused ends with its wait, and the subject gets the rest of its limit", async () => {
+  const { cluster, send, served } = start(10);
+  await send("reserving", 1);
+  cluster.latencyMs = Infinity;
+  expect([await served("reserving", 1), await served("reserving", 10, 1_000)]).toEqual([0, 3]);
+});
 
 describe("a subject that the process has not seen", () => {
   it.for([
