@@ -4,6 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { Metrics } from "../../src/api/index.ts";
+import { MemoryService } from "../api/kits/memory-service.ts";
 import { type MemoryCluster, memoryCluster } from "../client/memory-cluster.ts";
 import { type Ran, raftally } from "./terminal.ts";
 
@@ -61,6 +63,40 @@ describe("raftally limit", () => {
     expect((await run("holds seats:acme:slots")).out).toMatch(/ada +1 +never/);
     await run("limit seats acme --event ada --release");
     expect(await add("bob")).toBe(0);
+  });
+
+  it.for(["fixed", "sliding", "bucket"])(
+    "holds --estimate with the algorithm %s, and `subject` shows it as held and as the cause of a refusal",
+    async (algorithm) => {
+      const metrics = new Metrics(new MemoryService(), {});
+      cluster = memoryCluster({ metrics });
+      cluster.service.memberRefusalLogs = async () => ({
+        kind: "refusalLogs",
+        threads: [metrics.limits.refusals.find({ prefixes: [""], wanted: ["acme"] })],
+      });
+      vi.stubGlobal("fetch", cluster.fetch);
+      await run(`policy set tpm --max 100 --window 1m --algorithm ${algorithm}`);
+      const first = await run("limit tpm acme --estimate 70 --event a --hold 5m");
+      expect([first.exitCode, first.out, first.error]).toEqual([
+        0,
+        expect.stringContaining("30 of 100 left (70 held)"),
+        expect.stringContaining('"settle"'),
+      ]);
+      const cause = /Needed 40, and 30 .*estimates/;
+      const second = await run("limit tpm acme --estimate 40 --event b --hold 5m");
+      expect([second.exitCode, second.error]).toEqual([4, expect.stringMatching(cause)]);
+      const { out } = await run("subject acme");
+      expect(out).toMatch(/used +held +remaining.*\n *tpm .* 0 +70 +30 /);
+      expect(out).toMatch(cause);
+    },
+  );
+
+  it.for([
+    "tpm acme --estimate 5",
+    "tpm acme --estimate 5 --cost 1 --event a --hold 5m",
+    "key --max 9 --window 1m --estimate 5 --event a --hold 5m",
+  ])("refuses `%s` before it sends anything", async (line) => {
+    expect([(await run(`limit ${line}`)).exitCode, cluster.sent]).toEqual([2, []]);
   });
 
   it("exits with 0 if the call is allowed, with 4 if it is refused, and with 1 after an error", async () => {

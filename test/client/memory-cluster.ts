@@ -24,8 +24,8 @@ export interface MemoryCluster {
 }
 
 /** The cluster time starts at 2030-03-10T12:15:00Z. */
-export function memoryCluster(): MemoryCluster {
-  const { api, service } = makeBench();
+export function memoryCluster(apiOptions?: Parameters<typeof makeBench>[0]): MemoryCluster {
+  const { api, service } = makeBench(apiOptions);
   onTestFinished(() => service.telemetry.close());
   service.time = Date.parse("2030-03-10T12:15:00Z");
   const sent: Sent[] = [];

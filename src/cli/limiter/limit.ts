@@ -14,7 +14,6 @@ import {
   CLIENT_OPTIONS,
   command,
   createClient,
-  defaulted,
   EXIT,
   explainingErrors,
   int64,
@@ -34,16 +33,20 @@ import { formatBudget } from "./policy-changes.ts";
 import { fieldOptions, givenFields } from "./rule-options.ts";
 
 const OPTIONS = {
-  cost: defaulted("cost", 1n, {
+  cost: optional("cost", {
     placeholder: "N",
-    fallbackLabel: "1",
-    help: "How much the call uses, or the reading for the measure peak. A negative cost is a refund.",
+    help: "How much the call uses (1 by default), or the reading for the measure peak. A negative cost is a refund.",
+    read: int64,
+  }),
+  estimate: optional("estimate", {
+    placeholder: "N",
+    help: "Instead of --cost, with --event and --hold: occupy N of a policy's limit until a usage event settles or cancels it, or the hold expires.",
     read: int64,
   }),
   event: EVENT_OPTION,
   hold: optional("hold", {
     placeholder: "WHEN",
-    help: "With --event: reserve the cost until WHEN, a duration such as 5m or a timestamp. A concurrency limit also takes forever.",
+    help: "With --event: reserve the cost or the estimate until WHEN, a duration such as 5m or a timestamp. A concurrency limit also takes forever.",
     read: text,
   }),
   labels: optional("labels", {
@@ -95,12 +98,15 @@ export const limitCommand = command({
   async run(parsed, terminal) {
     const limit = toLimit(parsed);
     const { dryRun, idempotencyKey, json } = parsed.values;
+    const cost = parsed.values.estimate ?? parsed.values.cost ?? 1n;
     return explainingErrors(parsed, terminal, `check the limit "${parsed.positionals[0]}"`, async () => {
       const options = { dryRun, ...omitUndefined({ idempotencyKey }) };
       const { position, limits, ...result } = await createClient(parsed.values).limit(limit, options);
       terminal.out(json ? printExact(result as object as Json) : formatResult(result));
-      if (!json && !result.allowed) terminal.error(explainResult(result, parsed));
-      if (!json) noteRepeat(terminal, result, parsed.values.cost);
+      if (!json && !result.allowed) terminal.error(explainResult(result, cost, parsed));
+      if (!json && parsed.values.estimate !== undefined && holdsInRateLimit(result))
+        terminal.error('(reserved: end the estimate with "settle" or "cancel" in POST /v1/usage)');
+      else if (!json) noteRepeat(terminal, result, cost);
       if (dryRun && !json) terminal.error("(dry run: nothing was counted)");
       return result.allowed ? EXIT.done : EXIT.limited;
     });
@@ -108,11 +114,14 @@ export const limitCommand = command({
 });
 
 function toLimit({ positionals: [name = "", subject], values }: ParsedBy<typeof OPTIONS>): Limit {
-  const { cost, at, event, hold, labels, release } = values;
+  const { cost = 1n, estimate, at, event, hold, labels, release } = values;
   const rule = givenFields("rule", values);
   if (hold !== undefined && event === undefined)
     throw new UsageError("--hold needs --event with an ID for the hold", "limit");
-  const call = { cost, ...omitUndefined({ at, event, hold, labels }), ...(release && { release }) };
+  if (estimate !== undefined && (hold === undefined || subject === undefined || values.cost !== undefined))
+    throw new UsageError("--estimate needs a SUBJECT, --event and --hold, and replaces --cost", "limit");
+  const amount = estimate === undefined ? { cost } : { estimate };
+  const call = { ...amount, ...omitUndefined({ at, event, hold, labels }), ...(release && { release }) };
   if (subject === undefined) {
     if (rule.max === undefined)
       throw new UsageError("specify a SUBJECT for a policy, or --max for a key", "limit");
@@ -127,6 +136,10 @@ function toLimit({ positionals: [name = "", subject], values }: ParsedBy<typeof 
   );
 }
 
+function holdsInRateLimit({ state, key, windowMs }: Omit<LimitResult, "position">): boolean {
+  return state === "held" && findLimitKind(key, windowMs) === "rate";
+}
+
 function noteRepeat(terminal: Terminal, result: Omit<LimitResult, "position">, cost: bigint): void {
   if (result.measure === "distinct" && result.duplicate === true && cost > 0n)
     terminal.error("(known: the ID has already counted in this period)");
@@ -134,9 +147,13 @@ function noteRepeat(terminal: Terminal, result: Omit<LimitResult, "position">, c
   else noteEvent(terminal, result.measure === "peak" ? { ...result, by: cost } : result);
 }
 
-function explainResult(result: Omit<LimitResult, "position">, parsed: ParsedBy<typeof OPTIONS>): string {
+function explainResult(
+  result: Omit<LimitResult, "position">,
+  cost: bigint,
+  parsed: ParsedBy<typeof OPTIONS>,
+): string {
   const { limit, used, held = 0n, budget } = result;
-  const { cost, window } = parsed.values;
+  const { window } = parsed.values;
   if (budget?.allowed === false) {
     const { name, max, remaining } = budget;
     return printable(formatRefusal({ cost, limit: max, remaining, cause: "budget", budget: name }));
