@@ -1,10 +1,10 @@
-/** Reserves the most that a completion can cost, streams the completion, and settles what it did cost. */
+/** Reserves the most that a completion can use, streams the completion, and settles the usage that the provider reports. */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
-import { NotBilled, printExact, type RaftallyClient, type Reservation } from "../../src/client/index.ts";
-import { type Completion, countTokens, type Model } from "./model.ts";
+import { NotBilled, printExact, type RaftallyClient } from "../../src/client/index.ts";
+import type { Completion, Model, Usage } from "./model.ts";
 import { computeCost, PRICES } from "./prices.ts";
 
 export interface GatewayOptions {
@@ -22,7 +22,7 @@ interface Call extends Completion {
 
 const BODY_BYTES_MAX = 100_000;
 const TOKENS_MAX = 4_096;
-/** A third of the time for which `reserve` holds by default. */
+/** A third of the reservation's hold. */
 const RENEW_MS = 20_000;
 const SETTLE_MS_MAX = 3_600_000;
 const RETRY_MS = 1_000;
@@ -52,11 +52,14 @@ async function handle(
 
   const subject = call.customer;
   const labels = { project: call.project, key: call.key, model: call.model };
-  const inputTokens = countTokens(call.prompt);
+  const tpm = `llm-tpm-${call.model}`;
+  // A token has at least one byte.
+  const most: Usage = { prompt_tokens: Buffer.byteLength(call.prompt), completion_tokens: call.maxTokens };
   const limits = [
-    { policy: "llm-requests", subject },
+    { policy: `llm-rpm-${call.model}`, subject },
+    { policy: tpm, subject, estimate: sumTokens(most) },
     { policy: "llm-streams", subject },
-    { policy: "llm-spend", subject, cost: computeCost(price, inputTokens, call.maxTokens) },
+    { policy: "llm-spend", subject, estimate: computeCost(price, most) },
   ];
   // `reserve` chooses the ID. Concurrent calls with one ID would share a hold, and be billed once.
   const reservation = await client.reserve(limits, { hold: "1m", labels });
@@ -70,36 +73,46 @@ async function handle(
   response.writeHead(200, { "Content-Type": "application/x-ndjson" });
   response.write(line({ id, at }));
   const renewal = setInterval(() => reservation.renew().catch(onError), RENEW_MS);
-  let outputTokens = 0;
+  let reported: Usage | undefined;
+  let hasBegun = false;
   let error: string | undefined;
   try {
-    for await (const token of model(call, disconnect.signal)) {
-      outputTokens++;
-      response.write(line({ token }));
+    for await (const { text, usage } of model(call, disconnect.signal)) {
+      hasBegun = true;
+      reported = usage ?? reported;
+      if (text !== undefined) response.write(line({ text }));
     }
   } catch (cause) {
     error = "the model failed";
     if (!disconnect.signal.aborted) onError(cause);
   }
   clearInterval(renewal);
-  // A stream that has broken off costs its input, and the output that the model has generated.
-  const microdollars = computeCost(price, inputTokens, outputTokens);
-  const settled = settle(reservation, microdollars).catch((cause: unknown) =>
+  // The provider charges even for a stream that ends before it has reported its usage, so that stream costs the estimate.
+  const isFree = error !== undefined && !hasBegun && !disconnect.signal.aborted;
+  const usage = reported ?? most;
+  const microdollars = isFree ? 0n : computeCost(price, usage);
+  const amounts = { [tpm]: sumTokens(usage), "llm-spend": microdollars };
+  const ended = retry(() =>
+    isFree ? reservation.cancel() : reservation.settle(amounts, { ifClosed: "current" }),
+  ).catch((cause: unknown) =>
     onError(
       new Error(`perhaps not billed: ${printExact({ subject, id, at, microdollars, labels })}: ${cause}`),
     ),
   );
   // The caller's next call should find the slot free, but the caller should not wait for the end of an outage.
-  await Promise.race([settled, sleep(RETRY_MS)]);
-  response.end(line({ inputTokens, outputTokens, microdollars, error }));
+  await Promise.race([ended, sleep(RETRY_MS)]);
+  response.end(line({ usage: reported, microdollars, error }));
 }
 
-/** Records the cost with the reservation's labels, and frees the slot. The cluster counts a repeated settlement once. */
-async function settle(reservation: Reservation, microdollars: bigint): Promise<void> {
+function sumTokens(usage: Usage): number {
+  return usage.prompt_tokens + usage.completion_tokens;
+}
+
+/** The cluster applies a repeated settlement or cancellation once. */
+async function retry(end: () => Promise<unknown>): Promise<unknown> {
   for (const deadline = Date.now() + SETTLE_MS_MAX; ; await sleep(RETRY_MS)) {
     try {
-      await reservation.settle({ "llm-spend": microdollars }, { ifClosed: "current" });
-      return;
+      return await end();
     } catch (error) {
       if (error instanceof NotBilled || Date.now() > deadline) throw error;
     }

@@ -9,15 +9,20 @@ export interface Services {
   authenticate(
     request: Request,
   ): Promise<{ customer: string; project: string | null; key: string } | undefined>;
-  complete(model: string, prompt: string, maxTokens: number): Promise<{ text: string; tokens?: InOut }>;
+  complete(model: string, prompt: string, maxTokens: number): Promise<{ text: string; usage?: Usage }>;
   sendEmail(id: string, customer: string, text: string): Promise<void>;
   sendInvoice(id: string, customer: string, cents: bigint): Promise<void>;
 }
 
-interface InOut {
-  readonly input: number;
-  readonly output: number;
+/** The `usage` of OpenAI's chat completions. `completion_tokens` includes the reasoning tokens. */
+interface Usage {
+  readonly prompt_tokens: number;
+  readonly prompt_tokens_details?: { readonly cached_tokens?: number };
+  readonly completion_tokens: number;
 }
+
+/** Prices in cents for a million tokens, and the requests and tokens per minute without a plan. */
+type Model = Readonly<Record<"input" | "cached" | "output" | "rpm" | "tpm", number>>;
 
 interface PaidApi {
   readonly app: Hono;
@@ -31,15 +36,17 @@ interface PaidApi {
 const CENT = 10_000n;
 const DOLLAR = 1_000_000n;
 const OUTPUT_TOKENS_MAX = 4_000;
-/** Cents for a million tokens. */
-const PRICES = new Map<string, InOut>([
-  ["small", { input: 15, output: 60 }],
-  ["large", { input: 300, output: 1_500 }],
+const MODELS = new Map<string, Model>([
+  ["small", { input: 15, cached: 3, output: 60, rpm: 60, tpm: 200_000 }],
+  ["large", { input: 300, cached: 30, output: 1_500, rpm: 30, tpm: 30_000 }],
 ]);
 
-/** Rounds up to a millionth of a dollar, so that small calls are not free. */
-function computeCost(price: InOut, tokens: InOut): number {
-  return Math.ceil((tokens.input * price.input + tokens.output * price.output) / 100);
+/** Rounds the cost up to a millionth of a dollar, so that small calls are not free. */
+function measure(price: Model, usage: Usage): { tokens: number; cost: number } {
+  const { prompt_tokens: input, completion_tokens: output } = usage;
+  const cached = usage.prompt_tokens_details?.cached_tokens ?? 0;
+  const exact = (input - cached) * price.input + cached * price.cached + output * price.output;
+  return { tokens: input + output, cost: Math.ceil(exact / 100) };
 }
 
 export async function createApp(
@@ -54,28 +61,45 @@ export async function createApp(
     notifyBelow: 50n * CENT,
     labels: ["project", "key"],
   });
-  await client.plans.put("pro", { limits: { spend: { max: 20n * DOLLAR, maxOverage: 80n * DOLLAR } } });
+  // Labels do not divide a rate limit, so each model has its own policies.
+  const rates: Record<string, { max: number }> = {};
+  for (const [name, model] of MODELS)
+    for (const unit of ["rpm", "tpm"] as const) {
+      await client.policies.put(`${unit}-${name}`, { max: model[unit], window: "1m", algorithm: "sliding" });
+      rates[`${unit}-${name}`] = { max: 10 * model[unit] };
+    }
+  const spend = { max: 20n * DOLLAR, maxOverage: 80n * DOLLAR };
+  await client.plans.put("pro", { limits: { ...rates, spend } });
 
   const app = new Hono();
   app.post("/complete/:model", async (c) => {
     const caller = await services.authenticate(c.req.raw);
     if (caller === undefined) return c.text("The API key is unknown.", 401);
     const model = c.req.param("model");
-    const price = PRICES.get(model);
+    const price = MODELS.get(model);
     if (price === undefined) return c.text("The model has no price.", 400);
     const prompt = await c.req.text();
     // A token has at least one byte.
-    const cost = computeCost(price, { input: Buffer.byteLength(prompt), output: OUTPUT_TOKENS_MAX });
+    const most = measure(price, {
+      prompt_tokens: Buffer.byteLength(prompt),
+      completion_tokens: OUTPUT_TOKENS_MAX,
+    });
     const { customer: subject, project, key } = caller;
     const labels = { project, key, model };
-    const call = await client.reserve([{ policy: "spend", subject, cost }], { hold: "5m", labels });
+    const limits = [
+      { policy: `rpm-${model}`, subject },
+      { policy: `tpm-${model}`, subject, estimate: most.tokens },
+      { policy: "spend", subject, estimate: most.cost },
+    ];
+    const call = await client.reserve(limits, { hold: "5m", labels });
     if (call.budget?.allowed === false)
       return c.text(`The call exceeds the budget ${call.budget.name}.`, 429);
-    if (!call.allowed) return c.text("The call exceeds your plan and credit.", 429);
+    if (!call.allowed) return c.text(`The call exceeds the limit ${limits[call.position]?.policy}.`, 429);
     const answer = await services.complete(model, prompt, OUTPUT_TOKENS_MAX).catch(() => undefined);
     // A failed call is free, and an answer without usage costs the estimate.
+    const { tokens, cost } = answer?.usage ? measure(price, answer.usage) : most;
     if (answer === undefined) await call.cancel();
-    else await call.settle({ spend: answer.tokens ? computeCost(price, answer.tokens) : cost });
+    else await call.settle({ [`tpm-${model}`]: tokens, spend: cost });
     return answer ? c.text(answer.text) : c.text("The model has failed.", 502);
   });
   app.post("/raftally", async (c) => {

@@ -10,7 +10,7 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { ProcessCluster, type Running, startProgram } from "../../../chaos/index.ts";
 import { createGateway } from "../../../examples/llm-gateway/gateway.ts";
 import { type InvoiceRun, writeInvoices } from "../../../examples/llm-gateway/invoices.ts";
-import { type Completion, fakeModel } from "../../../examples/llm-gateway/model.ts";
+import { type Chunk, type Completion, fakeModel } from "../../../examples/llm-gateway/model.ts";
 import { setUp } from "../../../examples/llm-gateway/plans.ts";
 import type { RaftallyClient } from "../../../src/client/index.ts";
 import { LONG_TIMEOUTS } from "../../support/timeouts.ts";
@@ -98,12 +98,12 @@ class Shop {
     this.url = `http://127.0.0.1:${(gateway.address() as AddressInfo).port}`;
   }
 
-  async *#model(completion: Completion, signal: AbortSignal): AsyncGenerator<string> {
+  async *#model(completion: Completion, signal: AbortSignal): AsyncGenerator<Chunk> {
     const call = this.#byPrompt.get(completion.prompt) ?? expect.unreachable();
     const pause = { pause: call.resume.signal, disconnect: signal, finish: undefined, fail: undefined };
-    for await (const token of fakeModel(completion, signal)) {
+    for await (const chunk of fakeModel(completion, signal)) {
       call.cost += OUTPUT_PRICE;
-      yield token;
+      yield chunk;
       const until = pause[call.ending];
       if (until?.aborted === false) await once(until, "abort");
     }

@@ -8,15 +8,22 @@ import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { createGateway } from "../../../examples/llm-gateway/gateway.ts";
 import { writeInvoices } from "../../../examples/llm-gateway/invoices.ts";
-import type { Completion } from "../../../examples/llm-gateway/model.ts";
+import { type Chunk, type Completion, fakeModel } from "../../../examples/llm-gateway/model.ts";
 import { sendNotices } from "../../../examples/llm-gateway/notices.ts";
 import { setUp } from "../../../examples/llm-gateway/plans.ts";
 import { NotBilled } from "../../../src/client/index.ts";
 import { memoryCluster, syncClock } from "../../client/memory-cluster.ts";
 
-async function* model({ prompt, maxTokens }: Completion, signal: AbortSignal): AsyncGenerator<string> {
+/** Each word of the prompt is a token. Some prompts select a behavior. */
+async function* model(completion: Completion, signal: AbortSignal): AsyncGenerator<Chunk> {
+  const { prompt, maxTokens } = completion;
+  if (prompt.includes("think")) return yield* fakeModel(completion, signal);
+  if (prompt === "refuse") throw new Error("the model is overloaded");
+  if (prompt === "mute") return yield { text: "word" };
+  const output = prompt === "wait" ? 0 : prompt === "fail" ? 2 : maxTokens;
+  yield { usage: { prompt_tokens: prompt.match(/\S+/g)?.length ?? 0, completion_tokens: output } };
+  yield { text: "word" };
   if (prompt === "wait") await once(signal, "abort");
-  else yield* Array<string>(prompt === "fail" ? 2 : maxTokens).fill("word");
   if (prompt === "fail") throw new Error("the model is overloaded");
 }
 
@@ -126,6 +133,44 @@ it.for([
   },
 );
 
+it("bills the reasoning tokens as output, and a cached prompt at its own price", async () => {
+  const { client, ask } = await start();
+  const call = { model: "large", prompt: "think about my ten words of this prompt once more", maxTokens: 4 };
+  expect([await ask(call), await ask(call)]).toMatchObject([{ microdollars: 90 }, { microdollars: 63 }]);
+  expect(await client.policies.subject("llm-tpm-large", "acme")).toMatchObject({ used: 28n });
+});
+
+it("limits the requests and the tokens per minute of each model, and Pro raises them", async () => {
+  const { client, ask } = await start();
+  await client.grants.put("llm-spend", "acme", "order-7", { amount: 5_000_000 });
+  // Each call reserves 14,000 of the 30,000 tokens, and uses 4,001.
+  const call = { model: "large", prompt: "x".repeat(10_000), maxTokens: 4_000 };
+  for (let count = 0; count < 4; count++) expect(await ask(call)).toMatchObject({ microdollars: 60_003 });
+  expect(await ask(call)).toEqual({ error: expect.stringContaining("llm-tpm-large") });
+  await client.limit({ policy: "llm-rpm-large", subject: "acme", cost: 26 });
+  expect(await ask({ model: "large" })).toEqual({ error: expect.stringContaining("llm-rpm-large") });
+  expect(await ask({ ...call, model: "small" })).toMatchObject({ microdollars: 2_401 });
+  await client.subjects.update("acme", { plan: "pro" });
+  expect(await ask(call)).toMatchObject({ microdollars: 60_003 });
+});
+
+it.for([
+  { prompt: "refuse", microdollars: 0, tokens: 0n },
+  { prompt: "mute", microdollars: 162, tokens: 14n },
+])(
+  "bills $microdollars microdollars for the prompt $prompt, whose model reports no usage",
+  async ({ prompt, microdollars, tokens }) => {
+    const { client, ask } = await start(() => {});
+    expect(await ask({ model: "large", prompt, maxTokens: 10 })).toMatchObject({ microdollars });
+    const read = async (policy: string) => {
+      const { used, held = 0n } = await client.policies.subject(policy, "acme");
+      return used + held;
+    };
+    const counts = await Promise.all(["llm-rpm-large", "llm-tpm-large", "llm-spend"].map(read));
+    expect(counts).toEqual([1n, tokens, BigInt(microdollars)]);
+  },
+);
+
 it.for([{ model: "huge" }, { model: "constructor" }, { key: undefined }, { project: "" }])(
   "responds to %o with 400, and reserves nothing",
   async (fields) => {
@@ -159,9 +204,9 @@ it("warns a customer when a budget reaches its threshold, and when it begins to 
   expect(await notify(2)).toEqual(["acme 75% key=k1", "acme key=k1 refuse"]);
 });
 
-it("a stream whose model fails costs its input and the output so far, and frees the rest of its budget", async () => {
+it("a stream whose model fails costs the usage that it has reported, and frees the rest of its budget", async () => {
   const { client, ask, readBudgets } = await start(() => {});
-  await client.budgets.put("llm-spend", "acme", "key=k1", { max: 1_503 });
+  await client.budgets.put("llm-spend", "acme", "key=k1", { max: 1_512 });
   expect(await ask({ model: "large", prompt: "fail", maxTokens: 100 })).toMatchObject({ microdollars: 33 });
   expect(await ask({ model: "large", maxTokens: 98 })).toMatchObject({ microdollars: 1_470 });
   expect(await readBudgets()).toEqual({ "key=k1": 1_503n });

@@ -7,7 +7,7 @@ import { RaftallyClient } from "../../../src/client/index.ts";
 import { startTestNode } from "../../../src/testing/index.ts";
 import { until } from "../../support/until.ts";
 
-it("the paid API example prices each call, refuses calls over a budget or the quota with 429, and sends warning emails and an invoice", {
+it("the paid API example prices each call, refuses calls over a rate limit, a budget or the quota with 429, and sends warning emails and an invoice", {
   timeout: 120_000,
 }, async () => {
   const node = await startTestNode({ now: "2030-01-10T00:00:00Z" });
@@ -26,11 +26,13 @@ it("the paid API example prices each call, refuses calls over a budget or the qu
         const key = headers.get("x-key");
         return key ? { customer: "acme", project: "web", key } : undefined;
       },
-      // The prompt is the number of output tokens.
-      complete: async (_model, prompt) => ({
-        text: "ok",
-        ...(prompt !== "no usage" && { tokens: { input: 1, output: Number(BigInt(prompt)) } }),
-      }),
+      // The prompt is the number of output tokens, and then that of the cached input tokens.
+      complete: async (_model, prompt) => {
+        if (prompt === "no usage") return { text: "ok" };
+        const [output = 0, cached = 0] = prompt.split(" ").map((one) => Number(BigInt(one)));
+        const input = { prompt_tokens: 1 + cached, prompt_tokens_details: { cached_tokens: cached } };
+        return { text: "ok", usage: { ...input, completion_tokens: output } };
+      },
       sendEmail: async (id, customer, text) => void sent.set(id, [customer, text]),
       sendInvoice: async (id, customer, cents) => void sent.set(id, [customer, cents]),
     },
@@ -51,7 +53,12 @@ it("the paid API example prices each call, refuses calls over a budget or the qu
   // A reservation of the large model needs just over 6 cents.
   await setBudget("acme", "key=k2", 7n);
   expect([await ask("4000", "large", "k2"), await ask("1", "large", "k2")]).toEqual([200, 429]);
-  expect([await ask("1640000"), await ask("5355000"), await ask("1")]).toEqual([200, 200, 429]);
+  // The first of these calls uses up the tokens per minute of its model.
+  expect([await ask("1640000"), await ask("1"), await ask("fail", "small")]).toEqual([200, 429, 502]);
+  await node.advance("2m");
+  expect(await ask("5355000")).toBe(200);
+  await node.advance("2m");
+  expect(await ask("1")).toBe(429);
   expect(await readUsed()).toBe(104_985_011n);
   expect((await fetch(`${url}/raftally`, { method: "POST", body: "{}" })).status).toBe(400);
   await node.advance("26d");
@@ -65,4 +72,7 @@ it("the paid API example prices each call, refuses calls over a budget or the qu
 
   expect([await ask("no usage"), await ask("fail")]).toEqual([200, 502]);
   expect(await readUsed()).toBe(60_024n);
+  expect([await ask("1 1000"), await readUsed()]).toEqual([200, 60_024n + 318n]);
+  await client.policies.override("rpm-small", "acme", { max: 1 });
+  expect([await ask("1", "small"), await ask("1", "small"), await ask("1")]).toEqual([200, 429, 200]);
 });
