@@ -101,6 +101,29 @@ it(
   },
 );
 
+it("shows an open estimate as held, and as the cause of a refusal", SLOW, async (context) => {
+  await stage.begin(context);
+  const node = await startTestNode({ now: CUSTOMER_NOW });
+  onTestFinished(() => node.stop());
+  const client = new RaftallyClient({ urls: [node.url], token: node.token, timeoutMs: 60_000 });
+  await client.policies.put("tpm", { max: 100_000, window: "1m", algorithm: "sliding" });
+  for (const estimate of [70_000, 32_000])
+    await client.reserve([{ policy: "tpm", subject: "acme", estimate }], { hold: "1h" });
+  const { page } = await stage.open(`${node.url}/limits`);
+  await page.getByRole("link", { name: "Subjects" }).click();
+  await page.getByRole("search").getByRole("textbox").fill("acme");
+  await page.getByRole("link", { name: "acme" }).click();
+  await expectRows(page, "Refusals", [
+    [ANY, "tpm", expect.stringMatching(/32,000.* 30,000 .*estimates/), "1"],
+  ]);
+  await expectTexts(page, ".limits-left", ["30,000 left"]);
+  await expectTexts(page, ".limits-subject .one-facts > span", ["0 of 100,000 used", "70,000 held"]);
+  expect(await page.locator(".limits-subject .limits-held").getAttribute("style")).toContain("70%");
+  await page.getByRole("link", { name: "tpm" }).first().click();
+  await page.waitForURL(/\/limits/);
+  await page.getByText("70,000 held").waitFor(WAIT);
+});
+
 it(
   "warns, like the CLI, when undoing a backdated plan leaves usage above the limit",
   SLOW,

@@ -125,7 +125,7 @@ export function Usage({ hidesSources, ...usage }: LimitUsage & { readonly hidesS
           </span>
         )}
         {held !== 0n && <span>{formatInteger(held)} held</span>}
-        {used + held > 0n && renews && typeof resetAfterMs === "number" && (
+        {used + held > 0n && renews && !!resetAfterMs && (
           <span>
             {parts.some(({ name }) => name === "credit") && (usage.limit > 0n ? "allowance " : "overage ")}
             resets in {formatTimeSpan(resetAfterMs)}
