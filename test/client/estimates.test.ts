@@ -215,7 +215,7 @@ describe("if a limit is refused", () => {
   beforeEach(() => start());
 
   it.for(["NOT_ALLOWED", "POLICY_NOT_FOUND"])(
-    "with %s, settle() bills the quota, and then throws",
+    "settle() bills the quota, and then throws %s",
     async (code) => {
       const count = code === "NOT_ALLOWED" ? ["spend:", "jobs:"] : [""];
       const call = await reserve(ALL, await connectWith({ limit: [""], count }));
