@@ -274,7 +274,8 @@ async function expectRightInvoices(shop: Shop, runs: readonly InvoiceRun[]): Pro
     expect(calls.toSorted(byId), key).toEqual(
       own.sort(byId).map(({ id, at, cost, labels }) => ({ id, at, cost, labels })),
     );
-    expect(models, key).toEqual({ large: sum(own) });
+    // The only call of a period can be the one that is settled too late.
+    expect(models, key).toEqual(own.length > 0 ? { large: sum(own) } : {});
     expect([used, overage, unexplained], key).toEqual([sum(own), Math.max(0, sum(own) - INCLUDED), 0]);
     expect(await shop.client.events(key, { limit: 0 }), key).toMatchObject({
       recorded: BigInt(used),
