@@ -198,3 +198,10 @@ def test_a_token_without_the_count_permission_cancels_its_slot(node: Node, clien
         gateway.reservation(ticket).cancel()
     assert [result.get("code") for result in error.value.results] == [None, "NOT_ALLOWED", "NOT_ALLOWED"]
     assert read(client, name, "jobs", "tokens") == [(0, 0), (0, 40)]
+
+
+def test_a_slot_beside_a_quota_needs_only_the_limit_permission(node: Node, client: Client, name: str) -> None:
+    ticket = detach(client, name, {"jobs": 1, "tokens": 40}, {})
+    with connect(node, name, limit=[""], count=["tokens:"]) as worker:
+        worker.reservation(ticket).settle(tokens=7)
+    assert read(client, name, "jobs", "tokens") == [(0, 0), (7, 0)]
