@@ -16,14 +16,7 @@ import { requires } from "../support/capability.ts";
 import { RELEASE_2_0 } from "../support/released.ts";
 import { LONG_TIMEOUTS } from "../support/timeouts.ts";
 import { until } from "../support/until.ts";
-import {
-  expectEqualStates,
-  NODES,
-  operator,
-  programOf,
-  SECRET,
-  untilVersion,
-} from "./mixed-cluster.ts";
+import { expectEqualStates, NODES, operator, programOf, SECRET, untilVersion } from "./mixed-cluster.ts";
 import { DEFAULTS } from "./private-network.ts";
 
 const LONG = { timeout: 600_000 };
