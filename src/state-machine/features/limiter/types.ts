@@ -58,7 +58,7 @@ interface LimitBase {
  * - `settle`, in usage: a rate limit replaces the ID's estimate with `cost`. Other limits ignore these two.
  * - `cancel`, in usage: ends the ID's estimate, its hold in a quota or its slot, records nothing, and leaves the ID free.
  */
-export type Intent = (typeof INTENTS)[number];
+type Intent = (typeof INTENTS)[number];
 
 /** The log stores the index. */
 export const INTENTS = ["estimate", "settle", "cancel"] as const;
