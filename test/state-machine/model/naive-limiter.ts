@@ -46,6 +46,7 @@ import {
   type RuleResult,
   type Verdict,
 } from "../../../src/state-machine/index.ts";
+import { tombstoneKey } from "../../../src/state-machine/storage/period-rows/row-ids.ts";
 import { closingTime } from "../../../src/state-machine/storage/rules/closing.ts";
 import { encodedOutcome } from "../../../src/state-machine/storage/transaction/definition.ts";
 import type { DirectUsage } from "../../../src/state-machine/storage/transaction/open-counters.ts";
@@ -337,7 +338,9 @@ export class NaiveLimiter {
       nextSerial: () => ++this.#changes,
       retire: ({ key, from }, { settings: { unit = "day", lateMs = 0 } }) => {
         const until = from + LONGEST_PERIOD_MS[unit] + lateMs;
-        if (this.hasSafeDefaults && until > this.#now) this.#write(`retired ${key}`, until, {});
+        const name = tombstoneName(key);
+        const isLater = until > (this.#read(name)?.until ?? this.#now);
+        if (this.hasSafeDefaults && isLater) this.#write(name, until, {});
       },
       note: this.#note.bind(this),
     });
@@ -1832,7 +1835,7 @@ export class NaiveLimiter {
       running,
       search: settings.measure === undefined ? "near" : limit.cost < 0n ? "covering" : "own",
       trialEnd: this.#findTrialEnd(limit.policy, subject, settings),
-      isRetired: (key) => this.#read(`retired ${key}`) !== undefined,
+      isRetired: (key) => this.#read(tombstoneName(key)) !== undefined,
       isStray: (key) => this.#isStray(policy, key),
       isClosed: (period) => open(period).closesAt <= now,
       hasEvent: (period) => event !== undefined && open(period).id?.state !== "free",
@@ -2225,6 +2228,12 @@ function waitMs(charge: Charge, { hold }: CheckLimits, now: number): number | un
   // Any estimate can be cancelled at any moment.
   if (time === now && charge.estimates !== undefined) return 1_000;
   return time === undefined ? undefined : time - now;
+}
+
+/** Keys with the same short hash share a tombstone, so a period that was never erased can get a suffix too. */
+function tombstoneName(key: string): string {
+  const [policy = "", subject = "", name = ""] = key.split(":");
+  return `retired ${tombstoneKey({ policy: { name: policy } as never, subject }, name)}`;
 }
 
 function isEstimate({ intent }: Limit): boolean {
