@@ -676,7 +676,7 @@ describe("data written by a newer version", { timeout: 180_000 }, () => {
   it("is rejected as a newer format: identity.json, including that of a joining node", async () => {
     await stopped();
     const path = join(data, "identity.json");
-    for (const text of ['{ "format": 13, "anything": [] }', '{ "format": 13, "joining": true }']) {
+    for (const text of ['{ "format": 14, "anything": [] }', '{ "format": 14, "joining": true }']) {
       writeFileSync(path, text);
       expect((await refusal(open("c1"))).message).toBeMessage("identity format newer");
     }
@@ -720,7 +720,7 @@ describe("data written by a newer version", { timeout: 180_000 }, () => {
     const known = encodePayload({ elapsed: 1, items: [] });
     // MessagePack: an array whose first element is the format.
     const body: EntryBody = { kind: "command", data: Uint8Array.of(...known), crc: 0 };
-    body.data[1] = 13;
+    body.data[1] = 14;
     const made = { ...body, crc: crc32c(body.data) };
     const id = { index: index(1), term: term(1) };
     const entry: Entry = { ...id, ...made, chain: chainHash(0, id, made) };

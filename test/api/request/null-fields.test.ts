@@ -61,7 +61,9 @@ const CASES = OPERATIONS.flatMap(({ method, path, body }) => {
   const isOption = ({ field, absent }: Pair) =>
     ["newPeriod", "asOf", "force"].includes(field) || "next" in Object(absent);
   const isKept = ({ field }: Pair) =>
-    method === "PUT" && /:(?:policy|subject)$/.test(path) && KEPT_FIELDS.some((name) => name === field);
+    body.name === "BudgetBody"
+      ? field === "notifyAt"
+      : method === "PUT" && /:(?:policy|subject)$/.test(path) && KEPT_FIELDS.some((name) => name === field);
   return pairs(plain).map((pair) => ({
     ...pair,
     ...body,
@@ -70,7 +72,7 @@ const CASES = OPERATIONS.flatMap(({ method, path, body }) => {
 });
 
 function refusesNull(body: string, field: string, nulled: unknown): boolean {
-  if (field === "by" || field === "cost") return !/confirm/i.test(body + JSON.stringify(nulled));
+  if (field === "by" || field === "cost" || field === "estimate") return !/confirm/i.test(body + JSON.stringify(nulled));
   return field === "ifRevision" || (body === "PolicyPatch" && field === "max");
 }
 
@@ -81,7 +83,8 @@ it("null in an optional body field is parsed as if the field were absent, except
     // A plan's entry accepts a null `max` only beside another field.
     if (refusesNull(name, field, nulled) || (name === "PlanBody" && field === "max"))
       expect(parsed, label).toContain(field);
-    else if (removes && name === "PolicyBody") expect(parsed, label).toEqual({ max: 1n, [field]: null });
+    else if (removes && (name === "PolicyBody" || name === "BudgetBody"))
+      expect(parsed, label).toEqual({ max: 1n, [field]: null });
     // The body of a shared call is left to its own route.
     else if (removes || field === "body") expect(parsed, label).toEqual(nulled);
     else expect(parsed, label).toStrictEqual(parse(schema, absent));

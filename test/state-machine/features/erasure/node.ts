@@ -51,7 +51,7 @@ export class ErasingNode extends LimiterNode {
   record(
     subject: string,
     event: string,
-    fields: Partial<Pick<Limit, "cost" | "at" | "label" | "ifClosed">> = {},
+    fields: Partial<Pick<Limit, "cost" | "at" | "label" | "labels" | "ifClosed">> = {},
   ): Verdict {
     const outcome = this.run({
       ...check({ policy: "p", subject, event, cost: 1n, ...fields }),

@@ -55,7 +55,7 @@ function fillTables(node: ErasingNode): void {
     settings: { max: 50n, notifyAt: [1] },
   });
   node.apply(putGrant("p", ADA, "g", 99n));
-  for (let at = 0; at < 12; at++) node.record(ADA, `${ADA}-${at}`, { label: `${ADA}-${at}` });
+  for (let at = 0; at < 12; at++) node.record(ADA, `${ADA}-${at}`, { label: `${ADA}-${at}`, labels });
   const call = { subject: ADA, cost: 1n, event: `${ADA}-held`, label: ADA, labels };
   const reservation = check({ ...call, policy: "p" }, { ...call, policy: "rate" });
   node.run({ ...reservation, hold: { afterMs: DAY_MS } }, { idempotency: keyed("k") });
