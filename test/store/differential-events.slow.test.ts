@@ -66,7 +66,12 @@ beforeEach(() => {
 afterEach(() => removeDirectory(directory));
 
 /** Includes a dry run of each limit check in the entry. */
-function readEverything(program: Program, table: WorkingSet, { items, format = 4 }: Payload): unknown[] {
+function readEverything(
+  program: Program,
+  table: WorkingSet,
+  { items, format = 4 }: Payload,
+  queries: readonly StateQuery[],
+): unknown[] {
   const pages = table
     .list("", undefined, 1_000)
     ?.map(({ key }) => [
@@ -83,11 +88,8 @@ function readEverything(program: Program, table: WorkingSet, { items, format = 4
   const policies = program.runLimiterQuery(table, { kind: "policies" });
   const overrides = program.runLimiterQuery(table, { kind: "overrides", policy: "a", limit: 10 });
   const credits = format < 5 ? [] : CREDIT_QUERIES.map((query) => program.runLimiterQuery(table, query));
-  const budgets =
-    format < 12
-      ? []
-      : otherReads(table, listKeys(table)).map((query) => program.runLimiterQuery(table, query));
-  return [table.totals(), pages, dryRuns, policies, overrides, credits, budgets];
+  const others = queries.map((query) => program.runLimiterQuery(table, query));
+  return [table.totals(), pages, dryRuns, policies, overrides, credits, others];
 }
 
 function advanceFlush(ours: Current): void {
@@ -145,23 +147,21 @@ function expectAgreement(release: Program, seed: number, history: readonly Paylo
       const bytes = encodePayload(payload);
       applyPayload(reference, decodePayload(bytes), limits);
       const outcomes = theirs.apply(bytes);
-      return {
-        payload,
-        bytes,
-        outcomes,
-        state: theirs.query((table) => readEverything(release, table, payload)),
-      };
+      // A release's working set does not know this program's tables, so the queries are chosen from the reference.
+      const queries = (payload.format ?? 4) < 12 ? [] : otherReads(reference, listKeys(reference));
+      const state = theirs.query((table) => readEverything(release, table, payload, queries));
+      return { payload, bytes, outcomes, queries, state };
     });
     while (ours.applied < log.length) {
       const where = `seed ${seed}, entry ${ours.applied}`;
-      const { payload, bytes, outcomes, state } = defined(
+      const { payload, bytes, outcomes, queries, state } = defined(
         log[ours.applied],
         "test: the log has the next entry",
       );
       expectEqual(ours.apply(bytes), outcomes, where);
       if (prng.chance(0.3))
         expectEqual(
-          ours.query((table) => readEverything(OURS, table, payload)),
+          ours.query((table) => readEverything(OURS, table, payload, queries)),
           state,
           where,
         );
