@@ -75,7 +75,7 @@ class Platform {
 it("exactly 50 of 300 concurrent reservations fit a project's budget, survive restarts, and are settled by their labels", async () => {
   const platform = await Platform.start();
   const { cluster } = platform;
-  await platform.record("bare", 7);
+  await platform.record("bare", 7, { labels: { project: null, key: null } });
   await platform.record("early", 100, { labels: web("k1") });
   await platform.putBudget("acme", "total", { max: 2_000 });
   await platform.putBudget("acme", "project=web", { max: 600 });
@@ -105,8 +105,9 @@ it("exactly 50 of 300 concurrent reservations fit a project's budget, survive re
   const counter = `/v1/counters/${encodeURIComponent(key)}`;
   await platform.ok(`POST ${counter}/release`, { event: `c${allowed.pop()}` });
   await platform.ok(`POST ${counter}/confirm`, { event: `c${allowed.pop()}`, by: 4 });
-  await platform.record(`c${allowed.pop()}`, 6, { at, labels: { model: "mini" } });
-  await Promise.all(allowed.map((one) => platform.record(`c${one}`, 6, { at })));
+  const settle = (call: number, others: object) =>
+    platform.record(`c${call}`, 6, { at, labels: { project: "web", key: `k${1 + (call % 2)}`, ...others } });
+  await Promise.all(allowed.map((call, index) => settle(call, index === 0 ? { model: "mini" } : {})));
   expect(await platform.parts("project")).toEqual({ web: 392, null: 7 });
   expect(await platform.parts("model")).toEqual({ large: 386, mini: 6, null: 7 });
   expect(await platform.budgets()).toMatchObject({ "project=web": { used: 392, held: 0 } });
@@ -119,7 +120,7 @@ it("a budget is freed by an expiry or a refund but not by a reset, notifies once
   await platform.putBudget("acme", "total", { max: 2_000 });
   const { at } = (await platform.reserve("slow", 600, web("k1"), { hold: "1s" })).limits[1];
   await until(async () => (await platform.reserve("next", 400, web("k2"))).allowed, "the expiry of the hold");
-  await platform.record("next", 400);
+  await platform.record("next", 400, { labels: web("k2") });
   const late = await platform.record("slow", 250, { at, labels: web("k1") });
   expect(late).toMatchObject({ status: "counted", remaining: 0, budget: { used: 650 } });
   expect((await platform.reserve("spent", 1, web("k2"))).retryAfterMs).toBeGreaterThan(DAY_MS);
