@@ -130,7 +130,8 @@ describe.for(ALGORITHMS)("an estimate with the algorithm %s", (algorithm) => {
     await reserve("a", 32, SPEND);
     api.service.time += 6 * MINUTE_MS;
     expect(await end("a", settle(7))).toEqual(["ignored"]);
-    expect(await end("a", settle(7), settle(7), SPENT)).toEqual(["counted", "ignored", "counted"]);
+    const twice = [settle(7), SPENT, settle(7), SPENT];
+    expect(await end("a", ...twice)).toEqual(["counted", "counted", "ignored", "duplicate"]);
     expect(await end("a", settle(7), SPENT)).toEqual(["ignored", "duplicate"]);
     expect(await usage()).toEqual([7, 0]);
   });

@@ -72,7 +72,8 @@ const CASES = OPERATIONS.flatMap(({ method, path, body }) => {
 });
 
 function refusesNull(body: string, field: string, nulled: unknown): boolean {
-  if (field === "by" || field === "cost" || field === "estimate") return !/confirm/i.test(body + JSON.stringify(nulled));
+  if (field === "by" || field === "cost" || field === "estimate")
+    return !/confirm/i.test(body + JSON.stringify(nulled));
   return field === "ifRevision" || (body === "PolicyPatch" && field === "max");
 }
 

@@ -1108,10 +1108,12 @@ export class NaiveLimiter {
         (one, at) => one.event === event && matches(one) && verdictAt(at)?.event?.isDuplicate === isDuplicate,
       );
     const isQuota = ({ proposal }: Limit): boolean => proposal !== undefined;
+    const wasBilledBefore = (quota: Limit): boolean =>
+      isQuota(quota) && !hasCounted(quota.event, (other) => limitKey(other) === limitKey(quota));
     for (const [at, limit] of limits.entries()) {
       const verdict = verdictAt(at);
       if (limit.intent !== "settle" || limit.proposal || !verdict?.windowMs || verdict.event) continue;
-      const isBilled = hasCounted(limit.event, isQuota) && !hasCounted(limit.event, isQuota, true);
+      const isBilled = hasCounted(limit.event, isQuota) && !hasCounted(limit.event, wasBilledBefore, true);
       const isRepeat = hasCounted(limit.event, (other) => limitKey(other) === limitKey(limit));
       if (isBilled)
         this.#note(isRepeat ? "late settlements repeated in their request" : "late settlements counted");

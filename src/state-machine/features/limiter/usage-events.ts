@@ -53,22 +53,18 @@ function hasMissedEstimate(limit: Limit, part: Outcome | undefined): boolean {
 
 /**
  * A rate limit whose estimate has ended cannot tell a late settlement from a repeat. The settlement counts if a quota has newly
- * recorded its ID in this request, no other quota reports that ID as a duplicate, and the request has not settled it in the same
- * limit already. Replaces its part.
+ * recorded its ID in this request, no quota had that ID before the request, and the request has not settled it in the same limit
+ * already. Replaces its part.
  */
 function settleLate(transaction: Transaction, limits: readonly Limit[], parts: Outcome[]): void {
-  const billed = new Set<string | undefined>();
-  const repeated = new Set<string | undefined>();
-  const settled = new Set<string>();
   const name = (limit: Limit): string => `${limitKey(limit)}\n${limit.event}`;
-  for (const [at, limit] of limits.entries()) {
-    const isDuplicate = findVerdict(parts[at])?.event?.isDuplicate;
-    if (isDuplicate === true && hasPeriods(limit)) repeated.add(limit.event);
-    if (isDuplicate !== false) continue;
-    if (hasPeriods(limit)) billed.add(limit.event);
-    else settled.add(name(limit));
-  }
-  for (const event of repeated) billed.delete(event);
+  const select = (isDuplicate: boolean): Limit[] =>
+    limits.filter((_, at) => findVerdict(parts[at])?.event?.isDuplicate === isDuplicate);
+  const counted = select(false);
+  const settled = new Set(counted.map(name));
+  const billed = new Set(counted.filter(hasPeriods).map(({ event }) => event));
+  for (const limit of select(true))
+    if (hasPeriods(limit) && !settled.has(name(limit))) billed.delete(limit.event);
   for (const [at, limit] of limits.entries()) {
     if (!hasMissedEstimate(limit, parts[at]) || !billed.has(limit.event) || settled.has(name(limit)))
       continue;
