@@ -37,6 +37,9 @@ const PAGE_DEFAULT = 100;
 
 const TARGET = "/v1/policies/tokens/subjects/acme/budgets";
 const EXAMPLE = { name: "project=web", max: 5_000, notifyAt: [80] };
+/** This text replaces the description of a policy's `notifyAt`, in the list and in the field. */
+const NOTIFY_AT =
+  "Up to 10 percentages of `max`, each from 1 to 1,000. If it is omitted, the budget keeps its percentages. Null removes them";
 
 type BudgetPath = SubjectPath & { readonly name: string };
 
@@ -140,13 +143,7 @@ const putBudget = route({
     name: "BudgetBody",
     schema: z.strictObject({
       max: FIELDS.max.unwrap().describe("The most usage in one period, in the unit of the policy's `max`"),
-      notifyAt: FIELDS.notifyAt
-        .unwrap()
-        .nullable()
-        .describe(
-          "Up to 10 percentages of `max`, each from 1 to 1,000. If it is omitted, the budget keeps its percentages. Null removes them",
-        )
-        .optional(),
+      notifyAt: FIELDS.notifyAt.unwrap().describe(NOTIFY_AT).nullable().describe(NOTIFY_AT).optional(),
     }),
     missing: 'a budget needs a body such as {"max":5000}',
     examples: { capped: { max: 5_000, notifyAt: [80] } },
