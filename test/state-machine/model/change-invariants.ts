@@ -42,6 +42,7 @@ import { LIMIT_STATES } from "../../../src/state-machine/storage/working-set/lim
 import { Violation } from "../../sim/engine/violation.ts";
 
 const KEPT_MS = 400 * DAY_MS;
+const FAR_AHEAD_MS = 60_000;
 const FIRST_FORMAT = versionFormats(12).payload;
 const FIRST_RESET_FORMAT = versionFormats(13).payload;
 const ALL = 1_000_000;
@@ -208,6 +209,8 @@ interface Facts {
   readonly value: unknown;
   /** The other things that decide a limit or a period, and whose change needs a record too. */
   readonly others?: unknown;
+  /** Changes of plan that a wrong clock has dated far ahead. They have never applied, so dropping them needs no record. */
+  readonly misdated?: unknown;
   /** A scheduled change is due, and the operation may store it without a record. */
   readonly isLate?: boolean;
 }
@@ -231,7 +234,8 @@ function checkRecord(
     return;
   }
   // A new period needs no stored period to end.
-  if (!hasChanged(before, after) && !record.newPeriod && !before.isLate)
+  const isRedated = !isDeepStrictEqual(before.misdated, after.misdated);
+  if (!hasChanged(before, after) && !record.newPeriod && !before.isLate && !isRedated)
     fail("a record without a change", details);
   if (record.subject !== ("subject" in operation ? operation.subject : undefined))
     fail("another subject", details);
@@ -302,9 +306,13 @@ function readAssignment(transaction: Transaction, subject: string): Facts {
       findOverrideAt(rules, workingSet.rows(PLANS), { policy, subject }, at) ?? {};
     return normalize({ settings, anchor: assigned?.anchor, zone: assigned?.zone });
   });
+  const { dated, misdated } = Object.groupBy(listPastPlans(workingSet, subject), ([since = 0]) =>
+    since > totals.time + FAR_AHEAD_MS ? "misdated" : "dated",
+  );
   return {
     value: normalize({ plan, next, anchor, zone }),
-    others: [overrides, listPeriodEnds(workingSet, subject), listPastPlans(workingSet, subject)],
+    others: [overrides, listPeriodEnds(workingSet, subject), dated],
+    misdated,
     isLate: hasDueChange(transaction, subject),
   };
 }
@@ -325,7 +333,7 @@ function listPeriodEnds(workingSet: WorkingSet, subject: string): unknown {
 }
 
 /** The times at which the subject got another plan, with the ID of that plan. */
-function listPastPlans(workingSet: WorkingSet, subject: string): unknown {
+function listPastPlans(workingSet: WorkingSet, subject: string) {
   const series = new Series(workingSet.rows(PERIODS), ASSIGNMENT_SET, subjectSeries(subject));
   const changes = Array.from({ length: series.length }, (_, at) => series.read(at + 1));
   const plans = [...new Map(changes.map((change) => [change?.since, change?.after]))];
