@@ -67,7 +67,6 @@ export const CLAWBACK_CASES = [
 export const SAFE_DEFAULT_CASES = [
   "overwrites of a period refused",
   "increments of a closed period refused",
-  "increments refused for a period's expiry",
   "refunds refused for lack of usage",
   "events refused as too far ahead",
   "events refused for their subject",
@@ -79,8 +78,9 @@ export const SAFE_DEFAULT_CASES = [
   "dated grants",
 ] as const;
 
-/** These rules of payload format 10 need days, or direct holds. */
+/** These rules of payload format 10 need days, direct holds, or a format below 12. */
 export const RARE_SAFE_DEFAULT_CASES = [
+  "increments refused for a period's expiry",
   "increments refused for a missing amount",
   "confirmations in a closed period refused",
   "expiries extended by a raise",
