@@ -77,7 +77,12 @@ it("the invoices for the same accepted calls are equal with and without labels a
       changeAccount(prng, step, [budgeted, plain]);
       const call = drawCall(prng, step, time);
       const outcome = budgeted.check(withLabels(call, [prng.pick(LABELS)]));
+      const part = outcome.kind === "done" ? outcome.parts?.[0] : undefined;
       if (outcome.kind === "done" && outcome.verdicts?.[0]?.budget?.isExceeded) counts.refusals++;
+      else if (part?.kind === "refused" && part.detail.includes("recorded with the label"))
+        expect(plain.check(call)).toMatchObject({
+          parts: [{ verdicts: [{ event: { isDuplicate: true } }] }],
+        });
       else expect(isAllowed(plain.check(call)), `seed ${seed}, step ${step}`).toBe(isAllowed(outcome));
     }
     const invoices = runInvoiceJob(budgeted);
