@@ -229,7 +229,8 @@ describe("the budgets of a policy file", () => {
   });
 
   it("write off no overage when they are raised", async () => {
-    await cluster.client.usage.record({ policy: "spend", subject: "acme", event: "e", by: 1_500 });
+    const labels = { project: null, key: null };
+    await cluster.client.usage.record({ policy: "spend", subject: "acme", event: "e", by: 1_500, labels });
     const { out, error } = await apply(
       { spend: { ...SPEND, budgets: { acme: { total: { max: 2_000 } } } } },
       "--dry-run",
@@ -270,7 +271,7 @@ describe("raftally usage by a label's name", () => {
         subject,
         event: `e${project}`,
         by: 2,
-        labels: { project },
+        labels: { project, key: null },
       })),
     );
 

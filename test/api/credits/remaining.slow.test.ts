@@ -98,12 +98,15 @@ class Customer {
     const route = prng.pick(["usage", "confirm", "increment", "release", "resize"]);
     if (route === "usage") return void (await api.record(id, cost, { at }));
     const body = route === "increment" ? { event: id, by: cost + 5 } : { once: id };
-    await api.ok(
-      "POST",
-      `/v1/counters/${key}/${route}`,
-      route === "resize" ? { ...body, by: 2 * cost } : body,
-    );
-    if (route === "resize") this.#holds.push(hold);
+    const path = `/v1/counters/${key}/${route}`;
+    if (route !== "resize") return void (await api.ok("POST", path, body));
+    const response = await api.send("POST", path, { ...body, by: 2 * cost });
+    if (!response.ok)
+      expect(await response.json()).toMatchObject({
+        code: "LIMIT_REACHED",
+        remaining: expect.toSatisfy((left: number) => left < cost),
+      });
+    this.#holds.push(hold);
   }
 }
 
