@@ -124,7 +124,8 @@ describe("an import for a policy that lists labels", () => {
   });
 
   it("sends each listed name, as null for an empty cell and for the column none", async () => {
-    const fetch = vi.spyOn(globalThis, "fetch");
+    const fetch = vi.fn(globalThis.fetch);
+    vi.stubGlobal("fetch", fetch);
     await importer.usage(file("1,web,k", "2,,k"), `${BY_PROJECT},day=date`);
     const [, request] = fetch.mock.calls.find(([url]) => String(url).endsWith("/v1/usage")) ?? [];
     expect(JSON.parse(String(request?.body))).toMatchObject({
