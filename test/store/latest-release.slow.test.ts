@@ -9,7 +9,7 @@ import { fingerprintOf, OPERATION_KINDS } from "../../src/state-machine/entries/
 import * as machine from "../../src/state-machine/index.ts";
 import { openToRead } from "../../src/store/state/sqlite-schema.ts";
 import { StateDatabase } from "../../src/store/state/state-database.ts";
-import { withBudgets } from "../state-machine/generators/budget-commands.ts";
+import { budgetHistory } from "../state-machine/generators/budget-commands.ts";
 import { item } from "../state-machine/generators/commands.ts";
 import { resolveOperation } from "../state-machine/generators/erasure-commands.ts";
 import { erasureHistory } from "../state-machine/generators/erasure-history.ts";
@@ -169,10 +169,10 @@ function comparePayloads(
   compareEntries(release, seed, [upgrade, ...entries]);
 }
 
-function drawMixedPayloads(seed: number, coverage: Coverage, extend = withRebills): machine.Payload[] {
+function drawMixedPayloads(seed: number, coverage: Coverage): machine.Payload[] {
   const [prng, table] = [new Prng(seed), new MemoryTable()];
   const payloads: machine.Payload[] = [];
-  for (const { script, ...drawn } of extend(mixedHistory(seed, table), seed, table)) {
+  for (const { script, ...drawn } of withRebills(mixedHistory(seed, table), seed, table)) {
     const own = drawn.items.map((one) =>
       one.kind === "command" && one.command.operation.kind === "rebill"
         ? item(resolveOperation(table, one.command.operation, drawn.time ?? 0, () => table.subjectKeys()))
@@ -189,13 +189,10 @@ function drawMixedPayloads(seed: number, coverage: Coverage, extend = withRebill
   return payloads;
 }
 
-function drawErasures(seed: number, coverage: Coverage): machine.Payload[] {
+/** Returns the history in the release's format. */
+function cover(history: readonly machine.Payload[], coverage: Coverage): machine.Payload[] {
   const table = new MemoryTable();
-  const payloads = erasureHistory(seed, 40, () => undefined).map((entry) => ({
-    workLimit: 100,
-    ...entry,
-    format: FORMAT,
-  }));
+  const payloads = history.map((entry) => ({ workLimit: 100, ...entry, format: FORMAT }));
   for (const payload of payloads) {
     const decoded = machine.decodePayload(machine.encodePayload(payload));
     coverage.noteEntry(payload.items, machine.applyPayload(table, decoded, machine.LIMITS));
@@ -211,9 +208,11 @@ it("a leader and a follower store the same rows as the latest release for random
   const release = await loadRelease(context);
   const coverage = new Coverage();
   for (const seed of drawSeeds(14)) comparePayloads(release, seed, drawMixedPayloads(seed, coverage));
-  for (const seed of drawSeeds(3))
-    comparePayloads(release, seed, drawMixedPayloads(seed, coverage, withBudgets));
-  for (const seed of drawSeeds(4)) comparePayloads(release, seed, drawErasures(seed, coverage));
+  for (const seed of drawSeeds(3)) comparePayloads(release, seed, cover(budgetHistory(seed, 40), coverage));
+  for (const seed of drawSeeds(4)) {
+    const erasures = erasureHistory(seed, 40, () => undefined);
+    comparePayloads(release, seed, cover(erasures, coverage));
+  }
   const operations = release.OPERATION_KINDS.map((kind) => `operation ${kind}`);
   const wanted = [...operations, "run", "replay by key", "replay by session", "SESSION_EXPIRED"];
   expect(coverage.findMissing([]).filter((name) => wanted.includes(name))).toEqual([]);

@@ -7,6 +7,7 @@ import {
 } from "../../../state-machine/generators/estimate-commands.ts";
 import { check } from "../../../state-machine/generators/limiter-commands.ts";
 import { estimatesHold } from "../../checkers/estimates-hold.ts";
+import type { Execution } from "../../checkers/reference.ts";
 
 const { max } = ESTIMATED_RULE;
 const ALLOWED = { isExceeded: false, isEnforced: true, capacity: max, used: 0n, retryAfterMs: 0 };
@@ -26,7 +27,7 @@ function run(policy: string, ...calls: readonly Call[]): () => void {
       const event = { isHeld, isDuplicate: false, by: cost, at: undefined };
       const verdict = { ...ALLOWED, windowMs: 1, resetAt: 1, counter: undefined, event };
       const outcome: Outcome = { kind: "done", results: [], replayed: false, verdicts: [verdict] };
-      applied({ time: 1 }, [{ command: { operation }, outcome }]);
+      applied({ time: 1 }, [{ command: { operation }, outcome } as Execution]);
     }
   };
 }
