@@ -66,8 +66,7 @@ export class Spender implements Account {
     if (!allowed || !("hold" in kind)) return;
     const by = random.below(cost + 1);
     this.steps.push({ call, labels, change: by - cost });
-    // The settlement has no labels, so it depends on those of its reservation.
-    await client.usage.record({ policy: POLICY, subject, event: call, by });
+    await client.usage.record({ policy: POLICY, subject, event: call, by, labels });
   }
 
   async read({ usage, budgets }: RaftallyClient): Promise<Report> {

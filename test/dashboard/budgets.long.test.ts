@@ -15,6 +15,7 @@ import { Stage } from "./stage.ts";
 const policy = "spend";
 /** A value that must be neither markup, nor a formula, nor two cells. */
 const ODD = '=<b>a,"b"\u202e';
+const NO_LABELS = { project: null, key: null };
 const ODD_SHOWN = '=<b>a,"b"<U+202E>';
 const ANY = expect.any(String);
 
@@ -53,7 +54,7 @@ async function createUsage(subject: string): Promise<void> {
   await client.usage.record([
     { policy, subject, event: "a", by: 500, labels: { project: "web", key: "007", model: "large" } },
     { policy, subject, event: "b", by: 300, labels: { project: "1e3", key: ODD, constructor: "x" } },
-    { policy, subject, event: "c", by: 225, label: "plain" },
+    { policy, subject, event: "c", by: 225, label: "plain", labels: NO_LABELS },
   ]);
   const labels = { project: "web", key: null };
   await client.limit({ policy, subject, cost: 100, event: "d", hold: "1h", labels });
@@ -198,7 +199,7 @@ describe("a subject's budgets", { timeout: 300_000 }, () => {
   it("say in each dialog that credit, a plan or a reset does not help a spent total", async (context) => {
     await client.plans.put("pro", { limits: { [policy]: { max: 500_000 } } });
     await client.budgets.put(policy, "capped", "total", { max: 50 });
-    await client.usage.record({ policy, subject: "capped", event: "a", by: 50 });
+    await client.usage.record({ policy, subject: "capped", event: "a", by: 50, labels: NO_LABELS });
     const page = await open(context, subjectAddress("capped"));
     const caution = page.locator("dialog .change-caution");
     await expectText(page.locator(".limits-left"), ["0 left"]);
@@ -273,7 +274,7 @@ describe("a period with named labels", { timeout: 300_000 }, () => {
   it("ranks the largest of 2,500 values first, and exports them all", async (context) => {
     const events = Array.from({ length: 2_500 }, (_, at) => ({
       ...{ policy, subject: "keys", event: `e${at}`, by: at === 2_499 ? 7 : 1 },
-      labels: { project: `p${String(at).padStart(4, "0")}` },
+      labels: { project: `p${String(at).padStart(4, "0")}`, key: null },
     }));
     for (let at = 0; at < events.length; at += 500) await client.usage.record(events.slice(at, at + 500));
     const page = await open(context, subjectAddress("keys"));

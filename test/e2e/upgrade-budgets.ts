@@ -84,6 +84,6 @@ export async function expectBudgetsToSurvive(cluster: ProcessCluster): Promise<v
     await makeLeader(cluster, id);
     await expectBudgets(cluster.clientOf(id, { token: OPERATOR, timeoutMs: 60_000 }));
   }
-  await operator(cluster).usage.record({ ...ACME, event: "new", by: 10 });
+  await operator(cluster).usage.record({ ...ACME, event: "new", by: 10, labels: { project: "web" } });
   expect((await operator(cluster).budgets.list("spend", "acme"))[0]).toMatchObject({ used: 25n, held: 0n });
 }
