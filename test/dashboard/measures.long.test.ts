@@ -26,7 +26,7 @@ async function open(context: TestContext, address: string) {
   });
   await client.policies.put("mau", { max: 2, per: "month", measure: "distinct" });
   await client.policies.put("seats", { max: 10, per: "month", measure: "peak" });
-  const acme = { subject: "acme", at: new Date() };
+  const acme = { subject: "acme", at: new Date(CUSTOMER_NOW) };
   await client.usage.record([
     ...["ada", "bob", "ada", "eve"].map((event) => ({ ...acme, policy: "mau", event })),
     ...[4, 3, 8].map((by, at) => ({ ...acme, policy: "seats", event: `r${at}`, by })),
