@@ -29,7 +29,7 @@ export function findOwnEnd(name: string): number | undefined {
  */
 export function listOwnRanges([first, last]: readonly [number, number]): NameRange[] {
   const find = (unit: PeriodUnit, time: number) => periodAt(perOf(unit, "UTC"), time);
-  // Of the periods that are named after the previous date, only those with an anchor can end at `first` or later.
+  // A period that is named after the previous date can end at `first` or later only if it has an anchor.
   const findLow = (unit: PeriodUnit): string =>
     find(unit, find(unit, first - 1).from - 1).name + (takesAnchor(unit) ? "@" : "\u007f");
   return [

@@ -23,7 +23,7 @@ interface Target {
   readonly event: OpenEvent | undefined;
 }
 
-/** What the budgets have decided about one call. */
+/** The budgets' decision about one call. */
 export interface BudgetDecision {
   /** The labels under which the call counts. */
   readonly labels: Labels | undefined;
